@@ -1,8 +1,9 @@
 //! Fault definitions and their one-line notation.
 //!
 //! A fault has the same text on the terminal, in a plan and in an event, and parsing that text
-//! returns the same fault. Each fault has a row in the table in this file. The rest of its code
-//! belongs to its family: [`process`], `partition`, `packets`, [`disk`], [`clock`] or [`admin`].
+//! returns the same fault. Each fault has a row in the table in this file, and an arm in each match
+//! of `fault/properties.rs`. The rest of its code is in a file of its own, or belongs to its family:
+//! [`process`], `partition`, `packets`, [`disk`], [`clock`] or [`admin`].
 //!
 //! | file | contents |
 //! |---|---|
@@ -28,15 +29,17 @@ pub(crate) mod generator;
 pub(crate) mod hold;
 pub(crate) mod injection;
 pub(crate) mod model;
+mod network;
 pub(crate) mod notation;
 pub(crate) mod packets;
 pub(crate) mod parameters;
 pub(crate) mod partition;
 pub mod process;
+pub(crate) mod properties;
 pub(crate) mod spec;
 mod target;
 
-use std::{collections::BTreeSet, fmt, str::FromStr};
+use std::{fmt, str::FromStr};
 
 use serde::{Deserialize, Serialize};
 
@@ -53,7 +56,7 @@ use self::{
     declared::{CustomFault, VersionChange},
     gate::Gate,
     hold::Hold,
-    injection::{FaultResult, Injection},
+    injection::{FaultResult, Injection, Pending},
     notation::NotationError,
     parameters::FaultParameters,
 };
@@ -67,23 +70,36 @@ pub use crate::compat::{
     Addressee, Ailment, Asked, Fault, FaultAction, FaultClass, PlannedFault, Whom,
 };
 pub use crate::shaping::{self, PacketEffect, Shaping};
-use crate::{node::Node, probe::Probe, text::named_enum};
+use crate::{probe::Probe, text::named_enum};
 
-/// Declares all faults, grouped by class. A class has a name, a description and a probe. A fault
-/// has a variant, a parameter type, a description, the keywords that start its notation, and the
-/// [`Injection`] method that injects it.
+/// The backend on which a class of faults mainly acts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Backend {
+    Processes,
+    Network,
+    Disks,
+    Clocks,
+    Admin,
+    /// The commands that the target declares.
+    Declared,
+}
+
+/// Declares all faults, grouped by class.
 ///
-/// ```text
-/// Pause "pause" "Processes are paused." {                  // FaultKind::Pause
-///     probe: Some(process::pause::PROBE);
-///     Pause(Targets) "Sends SIGSTOP." "pause" => pause;    // ActionSpec::Pause, Injection::pause
-/// }
-/// ```
+/// A class has a variant of `FaultKind`, a name, a description, and these columns:
+///
+/// - `backend`: its [`Backend`].
+/// - `needs_kill`: whether its faults also kill processes, so that the class `kill` must be
+///   supported as well.
+/// - `probe`: the test of whether this machine supports it, or `None` if that is up to the target.
+///
+/// A fault has a variant of `ActionSpec`, a type that implements [`FaultParameters`], a description,
+/// the keywords that start its notation, and the function that injects and heals it.
 macro_rules! faults {
     ($(
         $class:ident $name:literal $about:literal {
-            probe: $probe:expr;
-            $($variant:ident($parameters:ty) $effect:literal $($word:literal)+ => $inject:ident;)+
+            backend: $backend:ident, needs_kill: $needs_kill:literal, probe: $probe:expr;
+            $($variant:ident($parameters:ty) $effect:literal $($word:literal)+ => $inject:path;)+
         }
     )*) => {
         /// What a fault does, without its scope and its trigger.
@@ -104,6 +120,26 @@ macro_rules! faults {
         }
 
         impl FaultKind {
+            pub(crate) fn backend(self) -> Backend {
+                match self { $(Self::$class => Backend::$backend,)* }
+            }
+
+            /// Returns true if the class requires a disk backend under the nodes' data directories.
+            pub fn needs_disk(self) -> bool {
+                self.backend() == Backend::Disks
+            }
+
+            /// Returns true if the class uses admin commands, so that support depends on the target
+            /// and not on the machine.
+            pub fn uses_admin_commands(self) -> bool {
+                self.backend() == Backend::Admin
+            }
+
+            /// Returns true if the class works only if the class `kill` does.
+            pub(crate) fn needs_kill(self) -> bool {
+                match self { $(Self::$class => $needs_kill,)* }
+            }
+
             /// Returns the probe that tests whether this machine supports the class, or `None` if
             /// support depends on the target instead.
             pub(crate) fn probe(self) -> Option<Probe> {
@@ -111,18 +147,14 @@ macro_rules! faults {
             }
         }
 
-        impl Injection<'_> {
-            /// Injects the planned fault on `nodes`, keeps it for its duration, and heals it.
-            pub(crate) fn inject(&mut self, nodes: &BTreeSet<Node>) -> FaultResult {
-                match &self.planned.fault.action {
-                    $($(ActionSpec::$variant(fault) => self.$inject(nodes, fault),)+)*
-                }
-            }
-        }
-
         impl ActionSpec {
             /// All keywords that can start a fault's notation.
             pub(crate) const WORDS: &[&str] = &[$($($($word,)+)+)*];
+
+            /// Injects the fault, keeps it for its duration, and heals it.
+            fn inject(&self, pending: Injection<'_, Pending>) -> FaultResult {
+                match self { $($(Self::$variant(fault) => $inject(pending, fault),)+)* }
+            }
 
             /// Returns the class that this fault counts toward.
             fn class(&self) -> FaultKind {
@@ -153,104 +185,102 @@ macro_rules! faults {
 // `cargo fmt` does not format this table.
 faults! {
     Kill "kill" "Processes are killed and restarted." {
-        probe: Some(process::kill::PROBE);
-        Kill(Targets) "Sends SIGKILL. Healing restarts the nodes." "kill" => kill;
+        backend: Processes, needs_kill: false, probe: Some(process::kill::PROBE);
+        Kill(Targets) "Sends SIGKILL. Healing restarts the nodes."
+            "kill" => process::kill::inject;
     }
     Pause "pause" "Processes are paused and resumed." {
-        probe: Some(process::pause::PROBE);
-        Pause(Targets) "Sends SIGSTOP. Healing sends SIGCONT." "pause" => pause;
-        Stall(Targets) "Holds one thread at a protocol event until healed." "stall" => stall;
+        backend: Processes, needs_kill: false, probe: Some(process::pause::PROBE);
+        Pause(Targets) "Sends SIGSTOP. Healing sends SIGCONT."
+            "pause" => process::pause::inject;
+        Stall(Targets) "Holds one thread at a protocol event until healed."
+            "stall" => process::stall::inject;
     }
     Stop "stop" "Processes are shut down gracefully and restarted." {
-        probe: Some(process::stop::PROBE);
-        Stop(Targets) "Sends SIGTERM. Healing restarts the nodes." "stop" => stop;
-        Restart(Targets) "Sends SIGTERM and restarts the nodes once they exit." "restart" => stop;
+        backend: Processes, needs_kill: false, probe: Some(process::stop::PROBE);
+        Stop(Targets) "Sends SIGTERM. Healing restarts the nodes."
+            "stop" => process::stop::inject;
+        Restart(Targets) "Sends SIGTERM and restarts the nodes once they exit."
+            "restart" => process::stop::inject;
     }
     CrashLoop "crash-loop" "Processes are killed repeatedly, each time they start serving." {
-        probe: Some(process::crash_loop::PROBE);
+        backend: Processes, needs_kill: true, probe: Some(process::crash_loop::PROBE);
         CrashLoop(CrashLoop) "Kills a node each time it starts serving. Healing lets it run."
-            "crash-loop" => crash_loop;
+            "crash-loop" => process::crash_loop::inject;
     }
     StartKill "kill-starting" "Processes are killed during startup." {
-        probe: Some(process::kill_starting::PROBE);
+        backend: Processes, needs_kill: true, probe: Some(process::kill_starting::PROBE);
         StartKill(StartKill) "Kills a node during its startup. Healing restarts it."
-            "kill-starting" => kill_starting;
+            "kill-starting" => process::kill_starting::inject;
     }
     SlowCpu "slow-cpu" "Processes are throttled to a fraction of their CPU time." {
-        probe: Some(process::slow_cpu::PROBE);
+        backend: Processes, needs_kill: false, probe: Some(process::slow_cpu::PROBE);
         SlowCpu(SlowCpu) "Throttles a node's CPU time. Healing removes the throttle."
-            "slow-cpu" => slow_cpu;
+            "slow-cpu" => process::slow_cpu::inject;
     }
     Memory "memory" "Processes run under a tight memory limit." {
-        probe: Some(process::memory::PROBE);
+        backend: Processes, needs_kill: true, probe: Some(process::memory::PROBE);
         Memory(MemoryLimit) "Limits a node's memory. Healing lifts the limit."
-            "memory" => limit_memory;
+            "memory" => process::memory::inject;
     }
     Partition "partition" "Network partitions drop all packets between some endpoints." {
-        probe: Some(partition::probe::PARTITION);
+        backend: Network, needs_kill: false, probe: Some(partition::probe::PARTITION);
         Partition(Shape) "Partitions the network. Healing removes the partition."
-            "halves" "isolate" "bridge" "ring" "one-way" "clients" "cut" => partition;
-        Chase(Chase) "Isolates each new leader as soon as it appears." "chase" => chase;
+            "halves" "isolate" "bridge" "ring" "one-way" "clients" "cut"
+            => partition::injection::inject;
+        Chase(Chase) "Isolates each new leader as soon as it appears."
+            "chase" => chase::inject;
     }
     Packet "packet" "Packets are delayed, dropped, duplicated or corrupted." {
-        probe: Some(packets::probe::PACKETS);
+        backend: Network, needs_kill: false, probe: Some(packets::probe::PACKETS);
         Packets(Packets) "Applies effects such as delay or loss to packets. Healing removes them."
-            "packets" => shape;
-        Hold(Hold) "Delivers TCP connections late." "hold" => hold_connections;
-        Gate(Gate) "Holds all messages on some links. Healing delivers them." "gate" => close_gate;
+            "packets" => packets::injection::inject;
+        Hold(Hold) "Delivers TCP connections late."
+            "hold" => hold::inject;
+        Gate(Gate) "Holds all messages on some links. Healing delivers them."
+            "gate" => gate::inject;
     }
     PowerLoss "power-loss" "Nodes lose power, and with it their unsynced writes." {
-        probe: Some(disk::probe::POWER_LOSS);
+        backend: Disks, needs_kill: true, probe: Some(disk::probe::POWER_LOSS);
         PowerLoss(PowerLoss) "Isolates and kills a node and drops its unsynced writes until healed."
-            "power-loss" => power_loss;
+            "power-loss" => disk::power::inject;
     }
     Disk "disk" "Disk requests fail, stall or falsely report success." {
-        probe: Some(disk::probe::DISK);
+        backend: Disks, needs_kill: false, probe: Some(disk::probe::DISK);
         Disk(DiskFault) "Makes disk requests fail, stall or falsely report success until healed."
-            "disk" => disk_failure;
+            "disk" => disk::injection::inject;
     }
     Damage "damage" "Stored data is corrupted, truncated, rolled back or wiped." {
-        probe: Some(disk::probe::DAMAGE);
+        backend: Disks, needs_kill: true, probe: Some(disk::probe::DAMAGE);
         Damage(DamageFault) "Damages a node's files. Healing repairs them if the node cannot run."
-            "damage" => damage;
+            "damage" => disk::damage::inject;
     }
     Clock "clock" "Wall clocks are skewed." {
-        probe: Some(clock::probe::CLOCK);
-        Clock(ClockFault) "Skews wall clocks. Healing resets them." "clock" => skew;
+        backend: Clocks, needs_kill: false, probe: Some(clock::probe::CLOCK);
+        Clock(ClockFault) "Skews wall clocks. Healing resets them."
+            "clock" => clock::injection::inject;
     }
     Membership "membership" "Nodes join and leave the cluster." {
-        probe: None;
+        backend: Admin, needs_kill: false, probe: None;
         Member(MemberFault) "Changes the membership. Healing restores the original members."
-            "grow" "shrink" "replace" => reconfigure;
+            "grow" "shrink" "replace" => admin::membership::inject;
         Propose(Proposal) "Sends one membership command. Healing restores the original members."
-            "propose" => propose;
+            "propose" => admin::proposal::inject;
     }
     Admin "admin" "Admin commands change the leader, take snapshots or compact logs." {
-        probe: None;
+        backend: Admin, needs_kill: false, probe: None;
         Admin(AdminFault) "Sends an admin command. There is nothing to heal."
-            "transfer" "campaign" "step-down" "snapshot" "compact" => run_command;
+            "transfer" "campaign" "step-down" "snapshot" "compact" => admin::injection::inject;
     }
     Upgrade "upgrade" "Nodes change their version." {
-        probe: None;
+        backend: Declared, needs_kill: false, probe: None;
         Version(VersionChange) "Restarts nodes with their role's other command."
-            "upgrade" "downgrade" => change_version;
+            "upgrade" "downgrade" => declared::version::inject;
     }
     Custom "custom" "The target's own faults." {
-        probe: None;
-        Custom(CustomFault) "Runs the target's own commands." "custom" => custom;
-    }
-}
-
-impl FaultKind {
-    /// Returns true if the class requires a disk backend under the nodes' data directories.
-    pub fn needs_disk(self) -> bool {
-        matches!(self, Self::PowerLoss | Self::Disk | Self::Damage)
-    }
-
-    /// Returns true if the class uses admin commands, so that support depends on the target and not
-    /// on the machine.
-    pub fn uses_admin_commands(self) -> bool {
-        matches!(self, Self::Membership | Self::Admin)
+        backend: Declared, needs_kill: false, probe: None;
+        Custom(CustomFault) "Runs the target's own commands."
+            "custom" => declared::custom::inject;
     }
 }
 

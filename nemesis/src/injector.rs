@@ -2,11 +2,9 @@
 
 mod lag;
 pub(crate) mod pacing;
-mod targeting;
 pub(crate) mod unhealed;
 
 use std::{
-    panic::{AssertUnwindSafe, catch_unwind},
     thread::{self, Scope, ScopedJoinHandle},
     time::{Duration, Instant},
 };
@@ -23,7 +21,10 @@ pub use crate::sync::Stop;
 use crate::{
     fault::{
         ScheduledFault,
-        injection::{Abort, FaultDriver, FaultReport, Injection, NodeReservations},
+        injection::{
+            Abort, FaultContext, FaultDriver, FaultReport, HealTimer, NodeReservations, execute,
+            report_abort, report_panic,
+        },
     },
     proof::FaultEffect,
     schedule::FaultPlan,
@@ -33,107 +34,37 @@ use crate::{
 /// The interval between checks of whether a delayed fault may start.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// A fault's record, and whether it was skipped because the run was ending.
-type Outcome = (FaultReport, bool);
-
-/// The thread that runs a fault, or the outcome of a fault that was not started.
-type Running<'scope> = Result<ScopedJoinHandle<'scope, Outcome>, Outcome>;
-
 impl FaultDriver<'_> {
     /// Runs `schedule` as [`Injector::run`] describes, and delays it as `pacing` requires.
     pub fn run(&self, schedule: &FaultPlan, pacing: &Pacing<'_>) -> PacedRun {
         if let Some(disks) = &self.backends.disks {
             disks.remember();
         }
+
         let faults = schedule.faults.iter();
         let faults: Vec<_> = faults
             .map(|planned| Progress::new(&self.model.topology, planned, pacing))
             .collect();
         let reservations = NodeReservations::default();
+
         let mut run = PacedRun::default();
         thread::scope(|scope| {
-            let running = self.start_all(scope, &faults, pacing, &reservations);
-            for (thread, planned) in running.into_iter().zip(&schedule.faults) {
-                let (record, is_late) = match thread {
-                    Ok(thread) => thread
-                        .join()
-                        .unwrap_or_else(|_| (self.panicked(planned), false)),
-                    Err(outcome) => outcome,
-                };
+            let mut scheduler = Scheduler::new(self, pacing, &reservations);
+            for fault in &faults {
+                scheduler.start_when_due(scope, fault);
+            }
+
+            for launch in scheduler.launched {
+                let Finished { report, is_late } = launch.join(self);
                 if is_late && pacing.is_on() {
-                    run.unstarted.push(planned.id);
+                    run.unstarted.push(report.planned.id);
                 }
-                run.records.push(record);
+                run.records.push(report);
             }
         });
+
         self.retry_failed_heals(&mut run.records);
         run
-    }
-
-    /// Starts each of `faults` on its own thread when its time has come.
-    fn start_all<'scope>(
-        &'scope self,
-        scope: &'scope Scope<'scope, '_>,
-        faults: &'scope [Progress<'scope>],
-        pacing: &'scope Pacing<'scope>,
-        reservations: &'scope NodeReservations,
-    ) -> Vec<Running<'scope>> {
-        // The time from which the schedule counts. It moves whenever the pacer delays a fault.
-        let mut origin = Instant::now();
-        let mut pacer = Pacer::new(self, pacing);
-        let mut running = Vec::<Running<'_>>::new();
-        let mut lag = Lag::default();
-        for fault in faults {
-            let planned = fault.planned;
-            let due = origin + Duration::from_millis(lag.due_ms(planned));
-            let is_held_up = || {
-                running.iter().zip(faults).any(|(thread, earlier)| {
-                    lag::must_wait_for(planned, earlier.planned)
-                        && thread.as_ref().is_ok_and(|thread| !thread.is_finished())
-                })
-            };
-            let mut stopped = self.stop.wait_until(due);
-            while !stopped && is_held_up() && lag.try_extend(planned, millis(origin.elapsed())) {
-                stopped = self.stop.wait_for(POLL_INTERVAL);
-            }
-            let offset = Duration::from_millis(planned.at_ms + lag.ms());
-            if !stopped && pacer.wait(planned) {
-                origin += (origin + offset).elapsed();
-            }
-            if pacer.awaits_recovery(planned) {
-                reservations.end_rests();
-            }
-            let start = origin + Duration::from_millis(lag.ms());
-            let injection = || Injection::new(self, planned, start);
-            let obstacle = if self.stop.is_requested() {
-                Some("the run was stopped before the fault was due")
-            } else if pacer.has_time_for(fault, origin + offset) {
-                None
-            } else {
-                Some("the run ends before the fault could take effect")
-            };
-            if let Some(reason) = obstacle {
-                running.push(Err((injection().abort(Abort::skipped(reason)), true)));
-                continue;
-            }
-            let mut scheduled = injection();
-            scheduled.reservations = Some(reservations);
-            scheduled.election = fault.election.as_ref();
-            pacer.start(fault);
-            let thread = thread::Builder::new().name(format!("fault {}", planned.id));
-            let thread = thread.spawn_scoped(scope, move || {
-                let record = self.execute(scheduled);
-                fault.finish(pacing);
-                let is_skipped = matches!(record.effect, FaultEffect::Skipped(_));
-                (record, is_skipped && self.stop.is_requested())
-            });
-            running.push(thread.map_err(|error| {
-                fault.finish(pacing);
-                let reason = format!("failed to start a thread for the fault: {error}");
-                (injection().abort(Abort::failed(reason)), false)
-            }));
-        }
-        running
     }
 
     /// Injects one fault immediately, as [`Injector::inject`] describes.
@@ -142,21 +73,181 @@ impl FaultDriver<'_> {
             stop: until,
             ..*self
         };
+        let context = FaultContext::new(&driver, planned);
+
+        // Choose the origin of the planned times so that the fault is due now.
         let offset = Duration::from_millis(planned.at_ms);
         let now = Instant::now();
-        let start = now.checked_sub(offset).unwrap_or(now);
-        self.execute(Injection::new(&driver, planned, start))
+        let origin = now.checked_sub(offset).unwrap_or(now);
+        execute(context, HealTimer::new(context, origin, None))
     }
 
-    /// Runs one fault of a schedule or a scenario to its end. A panic leaves the fault unhealed.
-    fn execute(&self, injection: Injection<'_>) -> FaultReport {
-        let planned = injection.planned;
-        let ended = catch_unwind(AssertUnwindSafe(|| injection.run()));
-        ended.unwrap_or_else(|_| self.panicked(planned))
+    /// Retries the heals that failed, updates `records` and emits an event for each affected fault.
+    /// Call this after all faults have finished.
+    pub fn retry_failed_heals(&self, records: &mut [FaultReport]) {
+        unhealed::retry(self, records);
+    }
+}
+
+/// Starts the faults of one schedule, each on its own thread.
+struct Scheduler<'scope> {
+    driver: &'scope FaultDriver<'scope>,
+    pacing: &'scope Pacing<'scope>,
+    reservations: &'scope NodeReservations,
+    /// The time from which the schedule counts. It moves whenever the pacer delays a fault.
+    origin: Instant,
+    pacer: Pacer<'scope>,
+    lag: Lag,
+    /// The faults whose time has come, in schedule order.
+    launched: Vec<Launch<'scope>>,
+}
+
+impl<'scope> Scheduler<'scope> {
+    fn new(
+        driver: &'scope FaultDriver<'scope>,
+        pacing: &'scope Pacing<'scope>,
+        reservations: &'scope NodeReservations,
+    ) -> Self {
+        Self {
+            driver,
+            pacing,
+            reservations,
+            origin: Instant::now(),
+            pacer: Pacer::new(driver, pacing),
+            lag: Lag::default(),
+            launched: Vec::new(),
+        }
     }
 
-    fn panicked(&self, planned: &ScheduledFault) -> FaultReport {
-        let abort = Abort::unhealed("the fault's thread panicked".to_owned());
-        Injection::new(self, planned, Instant::now()).abort(abort)
+    /// Waits until `fault` may start, and then starts or skips it.
+    fn start_when_due(
+        &mut self,
+        scope: &'scope Scope<'scope, '_>,
+        fault: &'scope Progress<'scope>,
+    ) {
+        let due = self.wait_until_due(fault.planned);
+
+        let launch = if self.driver.stop.is_requested() {
+            self.skip(fault, "the run was stopped before the fault was due")
+        } else if !self.pacer.has_time_for(fault, due) {
+            self.skip(fault, "the run ends before the fault could take effect")
+        } else {
+            self.spawn(scope, fault)
+        };
+        self.launched.push(launch);
+    }
+
+    /// Waits for the planned time of `next`, then for earlier admin commands, and then for the
+    /// pacer. Returns the time at which it is due after those delays.
+    fn wait_until_due(&mut self, next: &ScheduledFault) -> Instant {
+        let stop = self.driver.stop;
+        let due_ms = self.lag.due_ms(next);
+        let mut is_stopping = stop.wait_until(self.origin + Duration::from_millis(due_ms));
+
+        while !is_stopping && self.awaits_command(next) {
+            let may_wait = self.lag.try_extend(next, millis(self.origin.elapsed()));
+            if !may_wait {
+                break;
+            }
+            is_stopping = stop.wait_for(POLL_INTERVAL);
+        }
+
+        let offset = Duration::from_millis(next.at_ms + self.lag.ms());
+        if !is_stopping {
+            let has_waited = self.pacer.wait(next);
+            if has_waited {
+                self.origin += (self.origin + offset).elapsed();
+            }
+        }
+        if self.pacer.awaits_recovery(next) {
+            self.reservations.end_rests();
+        }
+        self.origin + offset
+    }
+
+    /// Returns true if an admin command that `next` relies on is still running.
+    fn awaits_command(&self, next: &ScheduledFault) -> bool {
+        self.launched.iter().any(|earlier| match earlier {
+            Launch::Running { planned, thread } => {
+                lag::must_wait_for(next, planned) && !thread.is_finished()
+            }
+            Launch::NotStarted(_) => false,
+        })
+    }
+
+    fn skip(&self, fault: &Progress<'_>, reason: &str) -> Launch<'scope> {
+        let context = FaultContext::new(self.driver, fault.planned);
+        Launch::NotStarted(Box::new(Finished {
+            report: report_abort(context, Abort::skipped(reason)),
+            is_late: true,
+        }))
+    }
+
+    fn spawn(
+        &mut self,
+        scope: &'scope Scope<'scope, '_>,
+        fault: &'scope Progress<'scope>,
+    ) -> Launch<'scope> {
+        let planned = fault.planned;
+        let pacing = self.pacing;
+        let context = FaultContext {
+            driver: self.driver,
+            planned,
+            reservations: Some(self.reservations),
+        };
+        let origin = self.origin + Duration::from_millis(self.lag.ms());
+        let timer = HealTimer::new(context, origin, fault.election.as_ref());
+        self.pacer.start(fault);
+
+        let builder = thread::Builder::new().name(format!("fault {}", planned.id));
+        let spawned = builder.spawn_scoped(scope, move || {
+            let report = execute(context, timer);
+            fault.finish(pacing);
+
+            let is_skipped = matches!(report.effect, FaultEffect::Skipped(_));
+            let is_late = is_skipped && context.is_stopping();
+            Finished { report, is_late }
+        });
+
+        match spawned {
+            Ok(thread) => Launch::Running { planned, thread },
+            Err(error) => {
+                fault.finish(pacing);
+                let reason = format!("failed to start a thread for the fault: {error}");
+                Launch::NotStarted(Box::new(Finished {
+                    report: report_abort(context, Abort::failed(reason)),
+                    is_late: false,
+                }))
+            }
+        }
+    }
+}
+
+/// A fault whose time has come.
+enum Launch<'scope> {
+    Running {
+        planned: &'scope ScheduledFault,
+        thread: ScopedJoinHandle<'scope, Finished>,
+    },
+    NotStarted(Box<Finished>),
+}
+
+/// The end of one fault of a schedule.
+struct Finished {
+    report: FaultReport,
+    /// Whether the fault was skipped because the run was ending.
+    is_late: bool,
+}
+
+impl Launch<'_> {
+    /// Waits for the fault to finish.
+    fn join(self, driver: &FaultDriver<'_>) -> Finished {
+        match self {
+            Self::Running { planned, thread } => thread.join().unwrap_or_else(|_| Finished {
+                report: report_panic(FaultContext::new(driver, planned)),
+                is_late: false,
+            }),
+            Self::NotStarted(finished) => *finished,
+        }
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::{
     clock::VdsoClocks,
     disk::SeccompDisks,
-    fault::{ActionSpec, DiskFaultKind, FaultKind, FaultSpec},
+    fault::{DiskFaultKind, FaultKind, FaultSpec, properties::NetworkFeature},
     mark::Mark,
     network::{NetworkError, Relay},
 };
@@ -37,16 +37,18 @@ pub fn needs_namespaces(fault: &FaultSpec) -> Option<String> {
     if fault.holds_event() {
         return Some("holding a protocol event needs namespaces and FUSE".to_owned());
     }
-    let shaping = match &fault.action {
-        ActionSpec::Gate(_) => return Some("a gate needs namespaces".to_owned()),
-        ActionSpec::Packets(packets) => Some(&packets.shaping),
-        ActionSpec::Chase(chase) => chase.shaping.as_ref(),
-        _ => None,
-    };
-    let mut effects = shaping.iter().flat_map(|shaping| shaping.effects());
-    if let Some(effect) = effects.find(|effect| !Relay::EFFECTS.contains(effect)) {
-        return Some(format!("the packet effect `{effect}` needs namespaces"));
+
+    match fault.action.network_feature() {
+        Some(NetworkFeature::Gates) => return Some("a gate needs namespaces".to_owned()),
+        Some(NetworkFeature::Effects(shaping)) => {
+            let mut effects = shaping.effects();
+            if let Some(effect) = effects.find(|effect| !Relay::EFFECTS.contains(effect)) {
+                return Some(format!("the packet effect `{effect}` needs namespaces"));
+            }
+        }
+        Some(NetworkFeature::Tap) | None => {}
     }
+
     let needs_fuse = matches!(fault.class(), FaultKind::PowerLoss | FaultKind::Damage)
         || fault.watches_disk()
         || fault

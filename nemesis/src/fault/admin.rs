@@ -21,9 +21,13 @@
 
 mod backlog;
 pub(crate) mod generators;
+mod group;
 pub(crate) mod injection;
-mod membership;
+mod isolated;
+mod leadership;
+pub(crate) mod membership;
 pub(crate) mod proposal;
+pub(crate) mod reconfigurer;
 mod strategy;
 
 use std::{collections::BTreeSet, fmt};

@@ -19,15 +19,14 @@ use rand::{RngExt, SeedableRng, rngs::ChaCha8Rng};
 
 use super::{
     Scope, Shaping, Targets,
-    injection::{Abort, FaultResult, Injection},
+    injection::{Abort, FaultResult, Injection, Outcome, Pending, await_trap},
+    network::{failed_heal, install_partition, remove_partition},
     notation::{NotationError, number},
     parameters::{FaultParameters, InvalidFault},
-    partition::injection::{failed_heal, heal},
 };
 use crate::{
     grudge::Grudge,
     network::{Network, PartitionId},
-    node::Node,
     proof::{Confirmation, Dropped, FaultEffect},
     trigger::events::Occurrence,
 };
@@ -76,87 +75,135 @@ impl FaultParameters for Chase {
     }
 }
 
-impl Injection<'_> {
-    pub(super) fn chase(&mut self, _: &BTreeSet<Node>, fault: &Chase) -> FaultResult {
-        let network = self.network()?;
-        let group = self.driver.model.topology.members(Some(self.group()));
-        let group = BTreeSet::from_iter(group);
-        let edges = self.edges_of(&Scope::Around(Targets::Nodes(group.clone())))?;
-        let shape = |shaping| network.shape(&edges, shaping, self.packet_seed());
-        let shaped = fault.shaping.as_ref().map(shape).transpose();
-        let shaped = shaped.map_err(|error| Abort::failed(error.to_string()))?;
+pub(super) fn inject(pending: Injection<'_, Pending>, fault: &Chase) -> FaultResult {
+    let context = pending.context;
+    let network = context.network()?;
+    let members = Targets::Nodes(context.original_members());
+    let edges = pending.targets.edges(&Scope::Around(members))?;
 
-        let outcome = self.isolate_in_turn(network, fault, &group);
-        let unshaped = shaped.map(|id| network.unshape(id)).transpose();
-        unshaped.map_err(|error| failed_heal(&error))?;
-        let (dropped, healed) = outcome?;
-        if dropped.total() == 0 {
-            let reason = "the partitions dropped no packets".to_owned();
-            return Ok((FaultEffect::NoEffect(reason), healed));
-        }
-        Ok((FaultEffect::Installed(Confirmation::Cut(dropped)), healed))
+    let mut packet_fault = None;
+    if let Some(shaping) = &fault.shaping {
+        let id = network.shape(&edges, shaping, context.packet_seed());
+        packet_fault = Some(id.map_err(|error| Abort::failed(error.to_string()))?);
     }
 
-    /// Returns the packets that all partitions dropped, and whether they are all healed.
-    fn isolate_in_turn(
-        &mut self,
-        network: &dyn Network,
-        fault: &Chase,
-        group: &BTreeSet<Node>,
-    ) -> FaultResult<Dropped> {
-        let events = self.events()?;
-        let delay = fault.shaping.as_ref().and_then(Shaping::delay);
-        let grace_max = delay.map_or(Duration::ZERO, |(delay, _)| delay * GRACE_DELAYS);
-        let mut rng = ChaCha8Rng::seed_from_u64(self.seed_of(Node(0)));
-        let mut total = Dropped::default();
-        let mut healed = true;
-        let mut reconnect = |(cut, grudge): (PartitionId, Grudge)| {
-            let (dropped, is_healed) = heal(network, cut, &grudge)?;
-            for (edge, packets) in dropped.packets {
-                *total.packets.entry(edge).or_default() += packets;
-            }
-            total.resumed_after_ms = dropped.resumed_after_ms;
-            healed &= is_healed;
-            Ok::<_, Abort>(())
-        };
+    // The packet fault is removed even if the chase failed.
+    let result = isolate_in_turn(pending, network, fault);
+    if let Some(id) = packet_fault {
+        let _ = network.unshape(id).map_err(|error| failed_heal(&error))?;
+    }
+    result
+}
 
-        let mut leader = self.leaders[0];
-        let mut chased = BTreeSet::new();
-        let mut active = None;
-        for round in 1..=fault.leaders {
-            let others = group - &BTreeSet::from([leader]);
-            let armed = events.arm(self.planned.id, &Occurrence::NewLeader, 1, &others);
-            let grudge = Grudge::isolate(leader, self.node_count());
-            chased.insert(leader);
-            let action = format!("isolate {leader}, leader {round} of {}", fault.leaders);
-            self.injecting_at(&chased, &action);
-            let cut = self.install_partition(network, &grudge);
-            // The previous leader is reconnected even if the new partition failed.
-            if let Some(previous) = active.take() {
-                reconnect(previous)?;
-            }
-            let cut = cut?;
-            active = Some((cut, grudge));
-            if round == 1 {
-                self.mark_active();
-            }
-            let next = self.await_trap(&armed, Instant::now() + self.driver.timeouts.leader);
-            let is_last_round = next.is_none() || round == fault.leaders;
-            if let Ok(dropped) = network.dropped(cut)
-                && dropped.total() > 0
-                && is_last_round
-            {
-                self.installed(&Confirmation::Cut(dropped));
-            }
-            // An election that times out ends the chase.
-            let Some((next, _)) = next else { break };
-            leader = next;
-            self.wait_to_poll_after(grace_max.mul_f64(rng.random()));
+/// Isolates the leader and then each of its successors, until `fault` has had its number of leaders
+/// or an election times out.
+fn isolate_in_turn(
+    mut pending: Injection<'_, Pending>,
+    network: &dyn Network,
+    fault: &Chase,
+) -> FaultResult {
+    let context = pending.context;
+    let traps = context.event_traps()?;
+    let delay = fault.shaping.as_ref().and_then(Shaping::delay);
+    let grace_max = delay.map_or(Duration::ZERO, |(delay, _)| delay * GRACE_DELAYS);
+    let mut rng = ChaCha8Rng::seed_from_u64(context.seed());
+
+    let mut partitions = Partitions::new(network);
+    let mut leader = pending.targets.leaders[0];
+    let mut chased = BTreeSet::new();
+    let mut first_round_ns = None;
+    let mut round = 1;
+    let active = loop {
+        let others = &context.original_members() - &BTreeSet::from([leader]);
+        let new_leader = traps.arm(context.id(), &Occurrence::NewLeader, 1, &others);
+
+        chased.insert(leader);
+        let action = format!("isolate {leader}, leader {round} of {}", fault.leaders);
+        let announced = pending.announce(&chased, &action);
+        let grudge = Grudge::isolate(leader, context.node_count());
+        let installed = install_partition(announced, network, &grudge);
+
+        // The previous leader is reconnected even if the new partition failed.
+        partitions.remove_current()?;
+        let (announced, partition) = installed?;
+        partitions.current = Some((partition, grudge));
+
+        // All rounds share one window.
+        let start_ns = *first_round_ns.get_or_insert_with(|| context.now_ns());
+        let mut active = announced.activate_since(start_ns);
+
+        // Steps continue once the fault is confirmed, so only the last round confirms it.
+        let deadline = Instant::now() + context.driver.timeouts.leader;
+        let elected = await_trap(context, &new_leader, deadline);
+        let is_last_round = elected.is_none() || round == fault.leaders;
+        if let Ok(dropped) = network.dropped(partition)
+            && dropped.total() > 0
+            && is_last_round
+        {
+            active.confirm(&Confirmation::Cut(dropped));
         }
-        self.await_healing();
-        if let Some(last) = active {
-            reconnect(last)?;
+
+        if let Some(elected) = elected {
+            leader = elected.node;
+            context.wait_for(grace_max.mul_f64(rng.random()));
         }
-        Ok((total, healed))
+        if is_last_round {
+            break active;
+        }
+        pending = active.next_round();
+        round += 1;
+    };
+
+    active.await_healing();
+    partitions.remove_current()?;
+    Ok(partitions.outcome())
+}
+
+/// The partitions of one chase.
+struct Partitions<'a> {
+    network: &'a dyn Network,
+    /// The partition that isolates the latest leader, and its edges.
+    current: Option<(PartitionId, Grudge)>,
+    /// The packets that the removed partitions dropped.
+    dropped: Dropped,
+    /// Whether all removed partitions are verified to be gone.
+    healed: bool,
+}
+
+impl<'a> Partitions<'a> {
+    fn new(network: &'a dyn Network) -> Self {
+        Self {
+            network,
+            current: None,
+            dropped: Dropped::default(),
+            healed: true,
+        }
+    }
+
+    /// Removes the current partition, if there is one, and adds its counts to the total.
+    fn remove_current(&mut self) -> Result<(), Abort> {
+        let Some((partition, grudge)) = self.current.take() else {
+            return Ok(());
+        };
+        let removed = remove_partition(self.network, partition, &grudge)?;
+
+        for (edge, packets) in removed.dropped.packets {
+            *self.dropped.packets.entry(edge).or_default() += packets;
+        }
+        self.dropped.resumed_after_ms = removed.dropped.resumed_after_ms;
+        self.healed &= removed.healed;
+        Ok(())
+    }
+
+    fn outcome(self) -> Outcome {
+        let effect = if self.dropped.total() > 0 {
+            FaultEffect::Installed(Confirmation::Cut(self.dropped))
+        } else {
+            FaultEffect::NoEffect("the partitions dropped no packets".to_owned())
+        };
+        Outcome {
+            effect,
+            healed: self.healed,
+        }
     }
 }

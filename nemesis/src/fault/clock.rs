@@ -8,7 +8,7 @@
 
 mod backward_step;
 pub(crate) mod generators;
-mod injection;
+pub(crate) mod injection;
 pub(crate) mod probe;
 
 use std::fmt;

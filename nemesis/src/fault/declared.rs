@@ -7,7 +7,8 @@
 //! | `upgrade n1 n2`, `upgrade all` | restarts one node at a time with the newer command | |
 //! | `downgrade n1` | restarts one node at a time with the older command | |
 
-mod injection;
+pub(crate) mod custom;
+pub(crate) mod version;
 
 use std::fmt;
 

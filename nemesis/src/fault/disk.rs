@@ -23,10 +23,10 @@
 //! unless the node refuses to run on the damaged disk, as a node that detects corruption should.
 //! Healing then undoes the damage and restarts the node.
 
-mod damage;
+pub(crate) mod damage;
 pub(crate) mod generators;
-mod injection;
-mod power;
+pub(crate) mod injection;
+pub(crate) mod power;
 pub(crate) mod probe;
 
 use std::{fmt, time::Duration};

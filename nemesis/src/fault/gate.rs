@@ -5,11 +5,11 @@ use std::{collections::BTreeSet, fmt, time::Duration};
 
 use super::{
     Scope,
-    injection::{Abort, FaultResult, Injection},
+    injection::{Abort, FaultResult, Injection, Outcome, Pending},
+    network::nodes_on,
     notation::NotationError,
     packets::scope,
     parameters::{FaultParameters, InvalidFault, validate_edges},
-    partition::injection::nodes,
 };
 use crate::{
     node::Node,
@@ -58,39 +58,42 @@ impl FaultParameters for Gate {
     }
 }
 
-impl Injection<'_> {
-    pub(super) fn close_gate(&mut self, _: &BTreeSet<Node>, fault: &Gate) -> FaultResult {
-        let gates = self.network()?.gates();
-        let gates = gates.ok_or_else(|| Abort::skipped("a gate needs the switch"))?;
-        let mut edges = BTreeSet::new();
-        for links in &fault.links {
-            edges.extend(self.edges_of(links)?);
-        }
-        // Messages that an earlier gate holds would have been delivered without this one.
-        let departed = gates.arrived(&edges).saturating_sub(gates.waiting(&edges));
-        let confirmation = || {
-            let messages = gates.arrived(&edges) - departed;
-            let edges = edges.iter().copied().collect();
-            (messages > 0).then_some(Confirmation::Gated { edges, messages })
-        };
-        // Steps take the report of the edges to mean that the gate is closed.
-        gates.close(self.planned.id, &edges);
-        let action = format!("hold the messages on {}", counted(edges.len(), "edge"));
-        let listed = edges.iter().copied();
-        self.injecting(nodes(listed.clone()), listed.collect(), &action);
-        self.mark_active();
-        while confirmation().is_none() && !self.is_over() {
-            self.wait_to_poll_after(POLL_INTERVAL);
-        }
-        if let Some(confirmation) = confirmation() {
-            self.installed(&confirmation);
-        }
-        self.await_healing();
-        gates.open(self.planned.id);
-        let idle = || FaultEffect::NoEffect("no message reached the gate".to_owned());
-        Ok((
-            confirmation().map_or_else(idle, FaultEffect::Installed),
-            true,
-        ))
+pub(super) fn inject(pending: Injection<'_, Pending>, fault: &Gate) -> FaultResult {
+    let context = pending.context;
+    let gates = context.network()?.gates();
+    let gates = gates.ok_or_else(|| Abort::skipped("a gate needs the switch"))?;
+    let mut edges = BTreeSet::new();
+    for links in &fault.links {
+        edges.extend(pending.targets.edges(links)?);
     }
+
+    // Count all messages except those that have already passed. One that an earlier gate still
+    // holds would have been delivered without this gate.
+    let passed = gates.arrived(&edges).saturating_sub(gates.waiting(&edges));
+    let confirmation = || {
+        let messages = gates.arrived(&edges) - passed;
+        let edges = edges.iter().copied().collect();
+        (messages > 0).then_some(Confirmation::Gated { edges, messages })
+    };
+
+    // The gate is closed first, because steps take the `injecting` event to mean that it is.
+    gates.close(context.id(), &edges);
+    let action = format!("hold the messages on {}", counted(edges.len(), "edge"));
+    let nodes = nodes_on(edges.iter().copied());
+    let announced = pending.announce_with_edges(nodes, edges.iter().copied().collect(), &action);
+
+    let mut active = announced.activate();
+    while confirmation().is_none() && !active.timer.is_over() {
+        context.wait_for(POLL_INTERVAL);
+    }
+    if let Some(proof) = confirmation() {
+        active.confirm(&proof);
+    }
+
+    active.await_healing();
+    gates.open(context.id());
+    Ok(match confirmation() {
+        Some(proof) => Outcome::healed(FaultEffect::Installed(proof)),
+        None => Outcome::no_effect("no message reached the gate"),
+    })
 }

@@ -11,11 +11,11 @@ use std::{
 
 use super::{
     Scope,
-    injection::{Abort, FaultResult, Injection},
+    injection::{Abort, FaultResult, Injection, Outcome, Pending},
+    network::{nodes_on, senders},
     notation::{NotationError, number},
     packets::scope,
     parameters::{FaultParameters, InvalidFault, validate_edges},
-    partition::injection::{nodes, senders},
 };
 use crate::{
     network::tap::{Segment, Tap, TapVerdict},
@@ -83,15 +83,23 @@ struct HoldTap {
 /// The edge and the ports of one direction of a connection.
 type Flow = (Edge, [u16; 2]);
 
+/// The fields that a packet shares with its retransmissions.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct PacketIdentity {
+    flow: Flow,
+    /// The value of [`Segment::tcp`].
+    header: (u32, u32, u8),
+    payload_bytes: usize,
+}
+
 #[derive(Debug, Default)]
 struct HeldPackets {
     /// The number of messages that still pass before a connection is selected.
     messages_to_skip: u64,
     /// For each held connection, the direction in which it was selected.
     connections: BTreeSet<Flow>,
-    /// The flow, TCP header fields and payload size of each held packet, by which retransmissions
-    /// are recognized.
-    seen: BTreeSet<(Flow, (u32, u32, u8), usize)>,
+    /// The packets that have been held, including those that were released.
+    seen: BTreeSet<PacketIdentity>,
     packets: Vec<(Edge, Vec<u8>)>,
 }
 
@@ -100,9 +108,12 @@ impl Tap for HoldTap {
         let Some(header) = segment.tcp else {
             return TapVerdict::Forward;
         };
-        let (edge, [source, destination]) = (segment.edge, segment.ports);
+        let edge = segment.edge;
+        let [source, destination] = segment.ports;
         let flow = (edge, segment.ports);
         let reverse = (edge.reversed(), [destination, source]);
+
+        // A connection that is not held yet is selected by sending data on one of the edges.
         let mut held = lock(&self.state);
         if !held.connections.contains(&flow) && !held.connections.contains(&reverse) {
             let is_full = held.connections.len() == self.connections_max;
@@ -115,7 +126,14 @@ impl Tap for HoldTap {
             }
             held.connections.insert(flow);
         }
-        if held.seen.len() < PACKETS_MAX && held.seen.insert((flow, header, segment.payload)) {
+
+        let identity = PacketIdentity {
+            flow,
+            header,
+            payload_bytes: segment.payload,
+        };
+        if held.seen.len() < PACKETS_MAX && !held.seen.contains(&identity) {
+            held.seen.insert(identity);
             held.packets.push((edge, segment.bytes.to_vec()));
         }
         TapVerdict::Withhold
@@ -137,37 +155,48 @@ impl HoldTap {
     }
 }
 
-impl Injection<'_> {
-    pub(super) fn hold_connections(&mut self, _: &BTreeSet<Node>, fault: &Hold) -> FaultResult {
-        let network = self.network()?;
-        let edges = self.edges_of(&fault.scope)?;
-        let tap = Arc::new(HoldTap {
-            edges: edges.clone(),
-            connections_max: fault.connections.into(),
-            state: Mutex::default(),
-        });
-        lock(&tap.state).messages_to_skip = self.seed_of(Node(0)) % SKIPPED_MAX;
-        if !network.tap(self.planned.id, tap.clone()) {
-            return Err(Abort::skipped("holding a connection needs the switch"));
-        }
-        let action = format!("hold {}", counted(tap.connections_max, "connection"));
-        self.injecting(nodes(edges.iter().copied()), Vec::new(), &action);
-        self.mark_active();
-        let senders = senders(&edges);
-        while tap.confirmation().is_none() && !self.is_over_unless_postponed(&senders) {
-            self.wait_to_poll();
-        }
-        if let Some(confirmation) = tap.confirmation() {
-            self.installed(&confirmation);
-        }
-        self.await_healing();
-        network.untap(self.planned.id);
-        let idle = || FaultEffect::NoEffect("no TCP connection sent data".to_owned());
-        Ok((
-            tap.confirmation().map_or_else(idle, FaultEffect::Installed),
-            true,
-        ))
+pub(super) fn inject(pending: Injection<'_, Pending>, fault: &Hold) -> FaultResult {
+    let context = pending.context;
+    let network = context.network()?;
+    let edges = pending.targets.edges(&fault.scope)?;
+
+    let tap = Arc::new(HoldTap {
+        edges: edges.clone(),
+        connections_max: fault.connections.into(),
+        state: Mutex::new(HeldPackets {
+            messages_to_skip: context.seed() % SKIPPED_MAX,
+            ..HeldPackets::default()
+        }),
+    });
+    let is_installed = network.tap(context.id(), tap.clone());
+    if !is_installed {
+        return Err(Abort::skipped("holding a connection needs the switch"));
     }
+
+    // The edges are not reported, because other connections on them still work.
+    let action = format!("hold {}", counted(tap.connections_max, "connection"));
+    let nodes = nodes_on(edges.iter().copied());
+    let announced = pending.announce_with_edges(nodes, Vec::new(), &action);
+
+    let mut active = announced.activate();
+    let senders = senders(&edges);
+    while tap.confirmation().is_none() {
+        active.timer.postpone_if_down(&senders);
+        if active.timer.is_over() {
+            break;
+        }
+        context.wait_to_poll();
+    }
+    if let Some(proof) = tap.confirmation() {
+        active.confirm(&proof);
+    }
+
+    active.await_healing();
+    network.untap(context.id());
+    Ok(match tap.confirmation() {
+        Some(proof) => Outcome::healed(FaultEffect::Installed(proof)),
+        None => Outcome::no_effect("no TCP connection sent data"),
+    })
 }
 
 #[cfg(test)]

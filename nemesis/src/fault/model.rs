@@ -149,6 +149,7 @@ impl ClusterModel {
             [name, ..] if self.custom.contains_key(*name) => words.insert(0, "custom"),
             _ => {}
         }
+
         let previous = [""].into_iter().chain(words.iter().copied());
         let expanded = words.iter().zip(previous).map(|(word, previous)| {
             let name = word.trim_end_matches(',');
@@ -175,25 +176,23 @@ impl ClusterModel {
                 "the target has no log event `{name}`; add it to [logs.events] or use `on log TEXT`"
             ));
         }
+
         let is_listed = matches!(fault.targets(), Some(Targets::Nodes(_)));
         let required = self.required_scope(&mut fault)?;
         if let Some(required) = required {
             let mut nodes = fault.named();
-            nodes.extend(
-                fault
-                    .scope
-                    .iter()
-                    .flat_map(|scope| topology.members(Some(scope))),
-            );
-            if let Some(node) = nodes
-                .iter()
-                .find(|node| !topology.contains(required, **node))
-            {
+            if let Some(scope) = &fault.scope {
+                nodes.extend(topology.members(Some(scope)));
+            }
+            let is_outside = |node: &Node| !topology.contains(required, *node);
+            if let Some(node) = nodes.into_iter().find(is_outside) {
                 return Err(format!(
                     "it applies only to {required}, which {node} does not belong to"
                 ));
             }
         }
+
+        // A list of nodes needs no scope, unless the fault must also find their leader.
         let is_relative = !is_listed || fault.class().uses_admin_commands();
         let implied = if is_relative { required } else { None };
         let implied = implied.or(fault.needs_leader().then(|| topology.group(None)));
@@ -208,10 +207,11 @@ impl ClusterModel {
     fn required_scope(&self, fault: &mut FaultSpec) -> Result<Option<&str>, String> {
         let first = fault.named().pop_first();
         let named_role = first.map(|node| self.topology.role_of(node).name.as_str());
+        if fault.class().uses_admin_commands() {
+            return Ok(Some(self.topology.admin_group()));
+        }
+
         match &mut fault.action {
-            ActionSpec::Admin(_) | ActionSpec::Member(_) | ActionSpec::Propose(_) => {
-                Ok(Some(self.topology.admin_group()))
-            }
             ActionSpec::Custom(custom) => {
                 let name = &custom.name;
                 let unknown = || format!("the target has no [faults.{name}]{}", self.names_hint());

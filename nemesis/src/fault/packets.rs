@@ -6,7 +6,7 @@
 //! | `n1 n2 -> n3`, `clients -> n1` | from each endpoint on the left to each on the right |
 
 pub(crate) mod generators;
-mod injection;
+pub(crate) mod injection;
 pub(crate) mod probe;
 
 use std::{collections::BTreeSet, fmt, time::Duration};

@@ -18,6 +18,7 @@ pub(crate) mod probe;
 use std::{collections::BTreeSet, fmt};
 
 use super::{
+    network::nodes_on,
     notation::{NotationError, disjoint, name_set, names, one_node, sides},
     parameters::{FaultParameters, InvalidFault, validate_edges},
 };
@@ -163,7 +164,7 @@ impl FaultParameters for Shape {
             Self::MajoritiesRing(order) => order.iter().copied().collect(),
             Self::OneWay { from, to } => from | to,
             Self::ClientCut(nodes) => nodes.clone(),
-            Self::Edges(grudge) => injection::nodes(grudge.edges()).into_iter().collect(),
+            Self::Edges(grudge) => nodes_on(grudge.edges()).into_iter().collect(),
         }
     }
 

@@ -21,7 +21,7 @@ pub(crate) mod kill_starting;
 pub(crate) mod memory;
 pub(crate) mod pause;
 pub(crate) mod slow_cpu;
-mod stall;
+pub(crate) mod stall;
 pub(crate) mod stop;
 
 use std::{fmt, ops::RangeInclusive};

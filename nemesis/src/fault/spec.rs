@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     ActionSpec, Damage, DiskFaultKind, FaultKind, FaultTextError, InvalidFault, Targets,
-    notation::NotationError,
+    notation::NotationError, properties::NetworkFeature,
 };
 use crate::{
     aim::Aim,
@@ -39,7 +39,7 @@ pub struct FaultSpec {
 }
 
 named_enum! {
-    /// A word for nodes that are known only at run time. It can stand wherever `leader` can.
+    /// A word for nodes that are known only at run time. It is valid wherever `leader` is.
     #[derive(Debug, Clone, Copy, PartialEq, Eq)]
     pub enum Selector {
         /// The node on which the fault's trigger fires.
@@ -66,6 +66,11 @@ impl FaultSpec {
         self.action.parameters().hits_processes()
     }
 
+    /// Returns true if a correct process that hits this fault may report an error and exit.
+    pub fn may_stop_nodes(&self) -> bool {
+        self.action.may_stop_nodes()
+    }
+
     /// Returns true if the current leader must be known before the fault can be injected.
     pub fn needs_leader(&self) -> bool {
         self.action.parameters().needs_leader() && self.selector != Some(Selector::That)
@@ -80,6 +85,7 @@ impl FaultSpec {
             ..self.clone()
         }
         .to_string();
+
         let words = unscoped.split_inclusive([' ', ':']).map(|word| {
             match word.trim_end_matches([' ', ':']) {
                 role @ ("leader" | "leaders") => word.replace(role, &node.to_string()),
@@ -87,6 +93,7 @@ impl FaultSpec {
                 _ => word.to_owned(),
             }
         });
+
         match String::from_iter(words).parse() {
             Ok(fault) if self.needs_leader() => fault,
             _ => self.clone(),
@@ -103,8 +110,8 @@ impl FaultSpec {
         matches!(self.class(), FaultKind::Kill | FaultKind::PowerLoss)
     }
 
-    /// Returns true if the fault holds one thread. The node's other threads may keep it in office,
-    /// so a cluster need not serve meanwhile.
+    /// Returns true if the fault holds one thread. The node's other threads may keep it the
+    /// leader, so a cluster need not serve meanwhile.
     pub fn is_stall(&self) -> bool {
         matches!(self.action, ActionSpec::Stall(_))
     }
@@ -132,7 +139,7 @@ impl FaultSpec {
 
     /// Returns true if the fault may end much later than planned, because it waits for events.
     pub(crate) fn may_overrun(&self) -> bool {
-        self.trigger.is_some() || matches!(self.action, ActionSpec::Chase(_))
+        self.trigger.is_some() || self.action.may_overrun()
     }
 
     /// Returns true if the fault happens before the cluster first serves.
@@ -147,7 +154,8 @@ impl FaultSpec {
 
     /// Returns true if the fault looks at single packets, which iptables cannot do.
     pub fn needs_switch(&self) -> bool {
-        matches!(self.action, ActionSpec::Hold(_) | ActionSpec::Gate(_))
+        let feature = self.action.network_feature();
+        matches!(feature, Some(NetworkFeature::Tap | NetworkFeature::Gates))
             || matches!(self.trigger, Some(Trigger::Send(_)))
     }
 
@@ -155,11 +163,10 @@ impl FaultSpec {
     fn conflict(&self) -> Option<&'static str> {
         use DiskFaultKind::{FsyncError, Full, WriteError};
         let is_disk_error = matches!(self.disk_fault_kind(), Some(WriteError | FsyncError | Full));
-        let is_pause_or_partition =
-            matches!(self.action, ActionSpec::Pause(_) | ActionSpec::Partition(_));
-        let is_outage = self.is_crash() || is_pause_or_partition;
+        let is_outage = self.action.is_instant_outage();
         let is_in_file = matches!(&self.action, ActionSpec::Damage(fault)
             if matches!(fault.damage, Damage::BitFlip(_) | Damage::Truncate));
+
         Some(match (&self.trigger, self.selector) {
             _ if self.aim.is_some() && !is_in_file => {
                 "only the damage bit-flip and truncate can be aimed at files"
@@ -254,11 +261,13 @@ impl fmt::Display for FaultSpec {
             let (head, tail) = text.rsplit_once(" leader").unwrap_or((&text, ""));
             text = format!("{head} {}{tail}", selector.name());
         }
+
         // The scope follows the first list of nodes.
         let end = text.find(" ->").or_else(|| text.find(':'));
         let (nodes, rest) = text.split_at(end.unwrap_or(text.len()));
         let scope = self.scope.as_ref().map(|scope| format!(" of {scope}"));
         write!(f, "{nodes}{}{rest}", scope.unwrap_or_default())?;
+
         if let Some(aim) = &self.aim {
             write!(f, " {aim}")?;
         }
@@ -273,45 +282,64 @@ impl FromStr for FaultSpec {
     type Err = FaultTextError;
 
     fn from_str(text: &str) -> Result<Self, FaultTextError> {
-        const AIM: &str = "damage n1: bit-flip 3 in wal/*.log tail` (head, middle or tail) or \
-                           `damage n1: truncate in any-file";
-        let invalid = |problem| FaultTextError {
+        parse(text).map_err(|problem| FaultTextError {
             text: text.to_owned(),
             problem,
-        };
-        let (fault, trigger) = Trigger::split(text);
-        let trigger = (!trigger.is_empty()).then(|| Trigger::parse(trigger));
-        let trigger = trigger.map(|parsed| parsed.ok_or_else(|| invalid(NotationError::Trigger)));
-        let (without_aim, aim) = fault.split_once(" in ").unzip();
-        let aim = aim.map(|aim| Aim::parse(aim).ok_or_else(|| invalid(NotationError::Form(AIM))));
-        let (fault, selector) = without_selector(without_aim.unwrap_or(fault));
-        let (action, scope) = match fault.split_once(" of ") {
-            None => (fault.parse(), None),
-            Some((before, after)) => {
-                let after = after.trim_start();
-                let (scope, rest) = after.split_at(after.find([' ', ':']).unwrap_or(after.len()));
-                (format!("{before}{rest}").parse(), Some(scope.to_owned()))
-            }
-        };
-        let fault = Self {
-            action: action.map_err(|error: FaultTextError| match error.problem {
-                NotationError::Name(_) if selector.is_some() => {
-                    invalid(NotationError::Combination(
-                        "`that` and `ahead` can stand only where `leader` can",
-                    ))
-                }
-                problem => invalid(problem),
-            })?,
-            scope,
-            trigger: trigger.transpose()?,
-            selector,
-            aim: aim.transpose()?,
-        };
-        match fault.conflict() {
-            Some(reason) => Err(invalid(NotationError::Combination(reason))),
-            None => Ok(fault),
-        }
+        })
     }
+}
+
+/// Splits the optional parts off `text`, and parses each. Of several errors, returns the one in the
+/// action first, and then that in the trigger.
+fn parse(text: &str) -> Result<FaultSpec, NotationError> {
+    const AIM_FORM: &str = "damage n1: bit-flip 3 in wal/*.log tail` (head, middle or tail) or \
+                            `damage n1: truncate in any-file";
+
+    let (text, trigger) = Trigger::split(text);
+    let (text, aim) = match text.split_once(" in ") {
+        Some((text, aim)) => (text, Some(aim)),
+        None => (text, None),
+    };
+    let (text, selector) = without_selector(text);
+    let (text, scope) = without_scope(&text);
+
+    let action = text.parse::<ActionSpec>();
+    let action = action.map_err(|error| match error.problem {
+        NotationError::Name(_) if selector.is_some() => {
+            NotationError::Combination("`that` and `ahead` can stand only where `leader` can")
+        }
+        problem => problem,
+    })?;
+    let trigger = match trigger {
+        "" => None,
+        trigger => Some(Trigger::parse(trigger).ok_or(NotationError::Trigger)?),
+    };
+    let aim = match aim {
+        None => None,
+        Some(aim) => Some(Aim::parse(aim).ok_or(NotationError::Form(AIM_FORM))?),
+    };
+
+    let fault = FaultSpec {
+        action,
+        scope,
+        trigger,
+        selector,
+        aim,
+    };
+    match fault.conflict() {
+        Some(reason) => Err(NotationError::Combination(reason)),
+        None => Ok(fault),
+    }
+}
+
+/// Returns `text` without its `of SCOPE`, and that scope.
+fn without_scope(text: &str) -> (String, Option<String>) {
+    let Some((before, after)) = text.split_once(" of ") else {
+        return (text.to_owned(), None);
+    };
+    let after = after.trim_start();
+    let (scope, rest) = after.split_at(after.find([' ', ':']).unwrap_or(after.len()));
+    (format!("{before}{rest}"), Some(scope.to_owned()))
 }
 
 /// Returns `text` with `leader` in place of its selector, and that selector.

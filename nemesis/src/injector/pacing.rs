@@ -93,10 +93,7 @@ impl<'a> Progress<'a> {
         let has_election = pacing.awaits_elections && elects && takes_out_leader(&planned.fault);
         Self {
             planned,
-            election: has_election.then(|| Election {
-                writes: pacing.writes,
-                outcome: OnceLock::new(),
-            }),
+            election: has_election.then(|| Election::new(pacing.writes)),
             end: OnceLock::new(),
         }
     }
@@ -124,8 +121,8 @@ impl<'a> Progress<'a> {
         let (Some(election), Some(gap_ms)) = (&self.election, gap_ms) else {
             return false;
         };
-        match election.outcome.get() {
-            Some((ended, _)) => ended.elapsed() < Duration::from_millis(gap_ms),
+        match election.end() {
+            Some(election) => election.time.elapsed() < Duration::from_millis(gap_ms),
             None => end.is_none(),
         }
     }
@@ -145,11 +142,8 @@ impl<'a> Progress<'a> {
     }
 
     fn has_elected(&self) -> bool {
-        let outcome = self
-            .election
-            .as_ref()
-            .and_then(|election| election.outcome.get());
-        outcome.is_some_and(|(_, is_elected)| *is_elected)
+        let end = self.election.as_ref().and_then(Election::end);
+        end.is_some_and(|end| end.has_new_leader)
     }
 }
 
@@ -197,10 +191,17 @@ impl<'a> Pacer<'a> {
     /// it had to wait.
     pub(super) fn wait(&mut self, next: &ScheduledFault) -> bool {
         let mut has_waited = self.is_held_up(next);
-        while self.is_held_up(next) && self.pause() {}
+        while self.is_held_up(next) {
+            let may_continue = self.pause();
+            if !may_continue {
+                break;
+            }
+        }
+
         if self.awaits_recovery(next) {
             has_waited |= self.await_recovery();
         }
+
         self.has_elected |= self.recent.iter().any(|earlier| earlier.has_elected());
         has_waited
     }
@@ -219,6 +220,7 @@ impl<'a> Pacer<'a> {
         let Some(&last) = ends.max_by_key(|end| end.time) else {
             return false;
         };
+
         let has_recovered = |pacer: &mut Self| {
             let lacks_leader = pacer.pacing.has_leader && pacer.lacks_leader();
             !lacks_leader && (pacer.pacing.writes)() > last.writes
@@ -227,6 +229,7 @@ impl<'a> Pacer<'a> {
         let deadline = self
             .driver
             .deadline(last.time, timeouts.leader.max(timeouts.serving));
+
         let has_to_wait = !has_recovered(self) && !deadline.has_passed(self.clock());
         deadline.wait(self, has_recovered);
         has_to_wait
@@ -265,6 +268,7 @@ impl<'a> Pacer<'a> {
         if lasts_whole_run || !may_delay_others {
             return;
         }
+
         let is_recent = |end: &FaultEnd| end.time.elapsed() < Duration::from_millis(CATCH_UP_MS);
         self.recent
             .retain(|earlier| earlier.end.get().is_none_or(is_recent));

@@ -224,7 +224,23 @@ impl Confirmation {
             Self::Aimed { effect, .. } => effect.proof(),
             Self::Command { .. } | Self::Held { .. } | Self::Gated { .. } => None,
             Self::Stalled { .. } => None,
-            measured => Some(measured),
+            Self::Killed { .. }
+            | Self::Paused { .. }
+            | Self::Stopped { .. }
+            | Self::CrashLooped { .. }
+            | Self::StartKilled { .. }
+            | Self::Slowed { .. }
+            | Self::Starved { .. }
+            | Self::Cut(_)
+            | Self::Shaped(_)
+            | Self::PowerLost { .. }
+            | Self::DiskMet { .. }
+            | Self::Damaged { .. }
+            | Self::Clocks { .. }
+            | Self::Members { .. }
+            | Self::AskedAlone { .. }
+            | Self::Led { .. }
+            | Self::Logs { .. } => Some(self),
         }
     }
 

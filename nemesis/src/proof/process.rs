@@ -186,7 +186,22 @@ impl Starved {
     pub fn reached_limit(&self) -> bool {
         const NEAR: u64 = 256 << 10;
         let is_near_limit = self.most.saturating_add(NEAR) >= self.limit;
-        self.ended.is_some() || (self.most > self.had && is_near_limit)
+        self.ran_out() || (self.has_grown_under_limit() && is_near_limit)
+    }
+
+    /// Returns true if the process exited, reported an error or hung for lack of memory.
+    pub(crate) fn ran_out(&self) -> bool {
+        self.ended.is_some()
+    }
+
+    /// Returns true if the process has used more memory than when the limit was applied.
+    pub(crate) fn has_grown_under_limit(&self) -> bool {
+        self.most > self.had
+    }
+
+    /// Returns the number of bytes that the process could still allocate when it was limited.
+    pub(crate) fn headroom(&self) -> u64 {
+        self.limit.saturating_sub(self.had)
     }
 }
 

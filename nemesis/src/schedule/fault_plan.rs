@@ -9,7 +9,7 @@ use crate::{
     backend::{AdminCommand, AdminCommandKind},
     fault::{
         ActionSpec, AdminFault, CommandTarget, FaultClass, FaultKind, FaultSpec, InvalidFault,
-        ScheduledFault, Shape, Targets,
+        ScheduledFault, Shape, Targets, properties::NetworkFeature,
     },
     node::Node,
     text::spaced,
@@ -54,14 +54,10 @@ impl FaultPlan {
     /// Returns faults that the doctor can probe, and that need the same backends as this plan. A
     /// crash point needs the simulated disk, as a power loss does.
     pub fn needs(&self) -> Self {
-        let mut schedule = self.with_actions(|fault| match &fault.action {
-            ActionSpec::Hold(_)
-            | ActionSpec::Gate(_)
-            | ActionSpec::Chase(_)
-            | ActionSpec::Stall(_)
-            | ActionSpec::Propose(_) => None,
-            action => Some(action.clone()),
+        let mut schedule = self.with_actions(|FaultSpec { action, .. }| {
+            action.is_passed_to_doctor().then(|| action.clone())
         });
+
         for planned in &self.faults {
             let mut texts = Vec::new();
             if planned.fault.watches_disk() {
@@ -73,12 +69,11 @@ impl FaultPlan {
                     texts.push(format!("packets all: {shaping}"));
                 }
             }
-            let faults = texts
-                .iter()
-                .map(|text| text.parse().expect("the notation is valid"));
-            schedule
-                .faults
-                .extend(faults.map(|fault| planned.with(fault)));
+
+            for text in texts {
+                let fault = text.parse().expect("the notation is valid");
+                schedule.faults.push(planned.with(fault));
+            }
         }
         schedule
     }
@@ -159,23 +154,22 @@ impl FaultSpec {
 
     /// Returns the classes that the machine and the target must support for this fault.
     pub fn needed_classes(&self) -> Vec<FaultClass> {
-        use FaultKind::{CrashLoop, Damage, Memory, PowerLoss, StartKill};
-        let kills = matches!(
-            self.class(),
-            CrashLoop | Damage | Memory | PowerLoss | StartKill
-        );
-        let shapes_packets =
-            matches!(&self.action, ActionSpec::Chase(chase) if chase.shaping.is_some());
-        let others = [
-            (kills, FaultClass::Kill),
-            (shapes_packets, FaultClass::Packet),
-            // Only the simulated disk can hold a node.
-            (self.watches_disk(), FaultClass::PowerLoss),
-        ];
-        let others = others
-            .into_iter()
-            .filter_map(|(is_needed, class)| is_needed.then_some(class));
-        self.class().released().into_iter().chain(others).collect()
+        let mut classes = Vec::from_iter(self.class().released());
+        if self.class().needs_kill() {
+            classes.push(FaultClass::Kill);
+        }
+
+        let feature = self.action.network_feature();
+        let shapes_packets = matches!(feature, Some(NetworkFeature::Effects(_)));
+        if shapes_packets && self.class() != FaultKind::Packet {
+            classes.push(FaultClass::Packet);
+        }
+
+        // Only the simulated disk can hold a node.
+        if self.watches_disk() {
+            classes.push(FaultClass::PowerLoss);
+        }
+        classes
     }
 
     /// Checks that the named nodes exist, and that the fault has an effect within its scope.
@@ -184,6 +178,7 @@ impl FaultSpec {
         if let Some(node) = self.named().into_iter().find(|node| node.0 > count) {
             return Err(ScheduleError::NoSuchNode { id, node, count });
         }
+
         let size = self
             .scope
             .as_ref()
@@ -191,6 +186,7 @@ impl FaultSpec {
         let is_empty_in_scope = self
             .targets()
             .is_some_and(|targets| targets.max_nodes(size) == 0);
+
         let fault = self.to_string();
         match self.validate(count) {
             Err(InvalidFault::Members(why)) => Err(ScheduleError::Members {
@@ -212,28 +208,20 @@ impl FaultSpec {
     pub(crate) fn footprint(&self, topology: &Topology) -> ActionSpec {
         let mut nodes = self.targets().cloned().unwrap_or(Targets::All);
         if self.scope.is_some() && !matches!(nodes, Targets::Nodes(_)) {
-            nodes = Targets::Nodes(
-                topology
-                    .members(self.scope.as_deref())
-                    .into_iter()
-                    .collect(),
-            );
+            let members = topology.members(self.scope.as_deref());
+            nodes = Targets::Nodes(BTreeSet::from_iter(members));
         }
-        match (&self.action, self.targets(), &nodes) {
-            (
-                ActionSpec::Version(_)
-                | ActionSpec::Custom(_)
-                | ActionSpec::Hold(_)
-                | ActionSpec::Gate(_)
-                | ActionSpec::Propose(_)
-                | ActionSpec::Chase(_),
-                ..,
-            ) => match topology.count() {
+
+        if self.action.has_approximate_footprint() {
+            return match topology.count() {
                 _ if self.hits_processes() => ActionSpec::Restart(nodes),
-                // A custom fault may keep nodes from replicating, like a partition.
+                // Such a fault may keep nodes from replicating, like a partition.
                 2.. => ActionSpec::Partition(Shape::IsolateLeader),
                 _ => ActionSpec::Admin(AdminFault::StepDown),
-            },
+            };
+        }
+
+        match (&self.action, self.targets(), &nodes) {
             (fault @ ActionSpec::Member(_), ..) => fault.clone(),
             (fault, Some(targets), Targets::Nodes(nodes)) => {
                 // Replace the targets in the notation: `kill leader` becomes `kill n4 n5 n6`.

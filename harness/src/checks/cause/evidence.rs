@@ -107,12 +107,7 @@ fn names_file(text: &str, file: &str) -> bool {
 
 /// Returns true if `fault` stops its nodes or cuts them off from their peers.
 fn removes_nodes(fault: &FaultView) -> bool {
-    use ActionSpec::{Chase, Gate, Hold, Partition, Pause};
-    match fault.what.action {
-        Partition(Shape::ClientCut(_)) => false,
-        Partition(_) | Chase(_) | Gate(_) | Hold(_) | Pause(_) => true,
-        _ => !fault.restarted.is_empty(),
-    }
+    fault.what.action.cuts_off_nodes() || !fault.restarted.is_empty()
 }
 
 /// Returns true if `fault` separates its smaller side from a majority of all `nodes`.

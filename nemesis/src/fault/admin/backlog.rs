@@ -38,14 +38,17 @@ impl Backlog {
     /// It must therefore also apply a later entry, or stay idle.
     pub(super) fn is_applied(&mut self, leader: Node, status: &NodeStatus, now: Instant) -> bool {
         let term = status.term;
-        self.end
-            .take_if(|end| end.leader != leader || end.term != term);
+        let is_outdated = |end: &LogEnd| end.leader != leader || end.term != term;
+        if self.end.as_ref().is_some_and(is_outdated) {
+            self.end = None;
+        }
         let end = self.end.get_or_insert(LogEnd {
             leader,
             term,
             index: status.last,
             seen: now,
         });
+
         let is_idle = status.applied == end.index && now >= end.seen + self.idle_after;
         status.applied == 0 || status.applied > end.index || is_idle
     }

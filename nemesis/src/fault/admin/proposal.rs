@@ -5,10 +5,11 @@
 
 use std::{collections::BTreeSet, fmt, sync::Mutex, time::Instant};
 
+use super::reconfigurer::Reconfigurer;
 use crate::{
     backend::{AdminCommand, AdminCommandKind},
     fault::{
-        injection::{Abort, FaultResult, Injection},
+        injection::{Abort, FaultResult, Injection, Outcome, Pending},
         notation::{NotationError, one_node},
         parameters::{FaultParameters, InvalidFault},
     },
@@ -65,31 +66,32 @@ impl FaultParameters for Proposal {
     }
 }
 
-impl Injection<'_> {
-    pub(crate) fn propose(&mut self, _: &BTreeSet<Node>, fault: &Proposal) -> FaultResult {
-        let Proposal { recipient, command } = fault;
-        let admin = self.admin()?;
-        self.injecting_at(&fault.named(), &format!("send `{command}` to {recipient}"));
-        self.mark_active();
-        let effect = match admin.order(*recipient, command) {
-            Ok(()) => {
-                let confirmation = Confirmation::Command {
-                    command: command.to_string(),
-                    nodes: vec![(*recipient, String::new())],
-                };
-                self.installed(&confirmation);
-                FaultEffect::Installed(confirmation)
-            }
-            Err(error) if error.is_refusal() => FaultEffect::NoEffect(error.to_string()),
-            Err(error) => FaultEffect::Indeterminate(error.to_string()),
-        };
-        self.await_healing();
-        let start = Instant::now();
-        let _turn = lock(&RESTORING);
-        // A command of several parts may have been refused after the first.
-        let restored = self.restore_members_from(start, admin, &|_| true);
-        self.extend_window();
-        restored.map_err(Abort::unhealed)?;
-        Ok((effect, true))
-    }
+pub(crate) fn inject(pending: Injection<'_, Pending>, fault: &Proposal) -> FaultResult {
+    let context = pending.context;
+    let Proposal { recipient, command } = fault;
+    let admin = context.admin()?;
+
+    let action = format!("send `{command}` to {recipient}");
+    let mut active = pending.announce(&fault.named(), &action).activate();
+    let effect = match admin.order(*recipient, command) {
+        Ok(()) => FaultEffect::Installed(Confirmation::Command {
+            command: command.to_string(),
+            nodes: vec![(*recipient, String::new())],
+        }),
+        Err(error) if error.is_refusal() => FaultEffect::NoEffect(error.to_string()),
+        Err(error) => FaultEffect::Indeterminate(error.to_string()),
+    };
+    active.confirm_if_installed(&effect);
+
+    // The wait for the lock counts toward the timeout.
+    let mut healing = active.await_healing();
+    let start = Instant::now();
+    let _restoring = lock(&RESTORING);
+
+    // A command of several parts may have been rejected after the first, so any node may hide a
+    // change.
+    let restored = Reconfigurer::new(context, admin).restore_since(start, &|_| true);
+    healing.extend_window();
+    restored.map_err(Abort::unhealed)?;
+    Ok(Outcome::healed(effect))
 }

@@ -33,7 +33,9 @@ impl ChangeStrategy {
         } = status;
         let joining = wanted - voters;
         let leaving = voters - wanted;
-        if self.staying_leader.take() == Some(leader) && leaving.contains(&leader) {
+
+        let staying_leader = self.staying_leader.take();
+        if staying_leader == Some(leader) && leaving.contains(&leader) {
             let successor = voters.intersection(wanted).next();
             let transfer = successor.map(|node| AdminCommand::Transfer(*node));
             let mut handovers = transfer.into_iter().chain([AdminCommand::StepDown]);
@@ -41,6 +43,8 @@ impl ChangeStrategy {
                 return Some(command);
             }
         }
+
+        // A node joins as a learner. If there may be only one, the current learner comes first.
         if self.limits_learners
             && let Some(learner) = learners.first()
         {
@@ -53,6 +57,7 @@ impl ChangeStrategy {
         if let Some(node) = joining.difference(learners).next() {
             return Some(AdminCommand::AddLearner(*node));
         }
+
         let change_count = joining.len() + leaving.len();
         // A learner has caught up once it has 90% of the leader's log.
         let is_caught_up = |node: &Node| {
@@ -62,16 +67,15 @@ impl ChangeStrategy {
         if change_count > 1 && !self.is_one_by_one && joining.iter().all(is_caught_up) {
             return Some(AdminCommand::Change(wanted.clone()));
         }
+
         // The leader rejects the promotion of a lagging learner, so it is retried until the learner
         // has caught up.
-        let next = joining.first().map(|node| AdminCommand::Promote(*node));
-        let next = next.or_else(|| leaving.first().map(|node| AdminCommand::Remove(*node)));
-        next.or_else(|| {
-            learners
-                .difference(wanted)
-                .next()
-                .map(|node| AdminCommand::Remove(*node))
-        })
+        if let Some(node) = joining.first() {
+            return Some(AdminCommand::Promote(*node));
+        }
+
+        let mut unwanted = leaving.iter().chain(learners.difference(wanted));
+        unwanted.next().map(|node| AdminCommand::Remove(*node))
     }
 
     /// Adapts the strategy to a `command` that has failed with `error`.
@@ -79,8 +83,11 @@ impl ChangeStrategy {
         if let AdminError::Refused { node, .. } = error {
             self.staying_leader = (*command == AdminCommand::Remove(*node)).then_some(*node);
         }
-        self.limits_learners |=
-            matches!(command, AdminCommand::AddLearner(_)) && error.is_refusal();
-        self.is_one_by_one |= matches!(command, AdminCommand::Change(_)) && error.is_refusal();
+
+        match command {
+            AdminCommand::AddLearner(_) if error.is_refusal() => self.limits_learners = true,
+            AdminCommand::Change(_) if error.is_refusal() => self.is_one_by_one = true,
+            _ => {}
+        }
     }
 }

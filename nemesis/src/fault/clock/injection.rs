@@ -11,7 +11,7 @@ use super::ClockFault;
 use crate::{
     clock::{ClockUsage, Clocks, Reading, time_report::TimeReports},
     fault::Skew,
-    fault::injection::{Abort, Failures, FaultResult, Injection},
+    fault::injection::{Active, Failures, FaultContext, FaultResult, Hits, Injection, Pending},
     node::Node,
     proof::{Confirmation, FaultEffect, SkewedClock},
     text::{joined, spaced},
@@ -20,118 +20,188 @@ use crate::{
 /// The interval between polls of the nodes' reported times.
 const REPORT_INTERVAL: Duration = Duration::from_millis(10);
 
-/// For each node, the interval in which its clock was set (nanoseconds on the harness's clock) and
-/// the times that it has reported since.
-type ReportsByNode = BTreeMap<Node, ((u64, u64), TimeReports)>;
+pub(crate) fn inject(pending: Injection<'_, Pending>, fault: &ClockFault) -> FaultResult {
+    let context = pending.context;
+    let nodes = &pending.targets.nodes;
+    let clocks = context.clocks()?;
 
-impl Injection<'_> {
-    pub(crate) fn skew(&mut self, nodes: &BTreeSet<Node>, fault: &ClockFault) -> FaultResult {
-        let skew = fault.skew;
-        let Some(clocks) = self.driver.backends.clocks.as_deref() else {
-            return Err(Abort::skipped("no clock backend is available"));
-        };
-        let action = format!("skew the clock of {}: {skew}", spaced(nodes));
-        self.injecting_at(nodes, &action);
-        let mut readings = Vec::new();
-        let mut failures = Failures::default();
-        let mut reports = ReportsByNode::new();
-        for node in nodes {
-            let before_ns = (self.driver.clock)();
-            let set = clocks.set(*node, Some(skew));
-            let set_ns = (before_ns, (self.driver.clock)());
-            reports.insert(*node, (set_ns, TimeReports::default()));
-            match set {
-                Ok(Some(reading)) => readings.push(first_reading(*node, reading)),
-                // The node has no process. Its next process starts with the skewed clock.
-                Ok(None) => {}
-                Err(error) => failures.push(error),
-            }
-        }
-        self.mark_active();
-        self.watch_reports(skew, &mut reports, &readings);
-        self.read_again(clocks, &reports, &mut readings);
-        self.healing();
-        reset_clocks(clocks, nodes, &mut failures);
-        // A strobing clock may have been in its correct phase when it was read.
-        let strobes = matches!(skew, Skew::Strobe { .. }) && !readings.is_empty();
-        let all_unskewed = !strobes && readings.iter().all(is_unskewed);
-        let uncertainty = explain_bypassed_skew(&self.clock_usage)
-            .or_else(|| explain_contradiction(&readings, &reports))
-            .or_else(|| explain_unreported_skew(&readings, &reports));
-        let proof = Confirmation::Clocks { nodes: readings };
-        Ok(match uncertainty {
-            Some(reason) if failures.is_empty() && !all_unskewed => {
-                failures.conclude(FaultEffect::Indeterminate(reason))
-            }
-            _ => failures.confirm_if(!all_unskewed, proof, "no process had a skewed clock"),
-        })
+    let action = format!("skew the clock of {}: {}", spaced(nodes), fault.skew);
+    let announced = pending.announce(nodes, &action);
+    let mut skewed = SkewedNodes::new(context, clocks, fault.skew);
+    let mut failures = Failures::default();
+    for node in nodes {
+        skewed.set(*node, &mut failures);
     }
 
-    /// Collects the nodes' reported times until it is time to heal. Reports the fault as confirmed
-    /// once every node that reports its time has reported a skewed one, or immediately if no node
-    /// reports its time.
-    fn watch_reports(&mut self, skew: Skew, reports: &mut ReportsByNode, readings: &[SkewedClock]) {
+    let mut active = announced.activate();
+    skewed.watch_reports(&mut active);
+    let usage = skewed.read_again(active.hits());
+    active.record_clock_usage(usage.clone());
+
+    active.start_healing();
+    reset_clocks(clocks, nodes, &mut failures);
+
+    let was_skewed = skewed.was_any_skewed();
+    let doubt = explain_bypassed_skew(&usage)
+        .or_else(|| skewed.explain_contradiction())
+        .or_else(|| skewed.explain_unreported_skew());
+    Ok(match doubt {
+        Some(reason) if failures.is_empty() && was_skewed => {
+            failures.conclude(FaultEffect::Indeterminate(reason))
+        }
+        _ => failures.confirm_if(was_skewed, skewed.proof(), "no process had a skewed clock"),
+    })
+}
+
+/// The clocks that one fault has skewed, and the evidence about them.
+struct SkewedNodes<'a> {
+    context: FaultContext<'a>,
+    clocks: &'a dyn Clocks,
+    skew: Skew,
+    /// The skews that were read back from the nodes that have a process.
+    readings: Vec<SkewedClock>,
+    reports: BTreeMap<Node, NodeReports>,
+}
+
+/// The times that one node has reported in its status.
+struct NodeReports {
+    /// The start and end of the call that set its clock, on the harness's clock.
+    set_ns: (u64, u64),
+    times: TimeReports,
+}
+
+impl<'a> SkewedNodes<'a> {
+    fn new(context: FaultContext<'a>, clocks: &'a dyn Clocks, skew: Skew) -> Self {
+        Self {
+            context,
+            clocks,
+            skew,
+            readings: Vec::new(),
+            reports: BTreeMap::new(),
+        }
+    }
+
+    /// Skews the clock of `node`.
+    fn set(&mut self, node: Node, failures: &mut Failures) {
+        let before_ns = self.context.now_ns();
+        let result = self.clocks.set(node, Some(self.skew));
+        let reports = NodeReports {
+            set_ns: (before_ns, self.context.now_ns()),
+            times: TimeReports::default(),
+        };
+        self.reports.insert(node, reports);
+
+        match result {
+            Ok(Some(reading)) => self.readings.push(first_reading(node, reading)),
+            // The node has no process. Its next process starts with the skewed clock.
+            Ok(None) => {}
+            Err(error) => failures.push(error),
+        }
+    }
+
+    /// Collects the nodes' reported times until it is time to heal. Confirms the fault once every
+    /// node that reports its time has reported a skewed one, or immediately if no node reports it.
+    fn watch_reports(&mut self, active: &mut Injection<'_, Active>) {
         loop {
             let mut is_waiting = false;
-            for (node, (set_ns, node_reports)) in reports.iter_mut() {
+            for (node, reports) in &mut self.reports {
                 // Do not wait for a node without a report, because it may never send one.
-                if let Some(report) = self.driver.observer.clock_told(*node) {
-                    node_reports.record(&report, skew, *set_ns);
-                    is_waiting |= node_reports.skewed_ns.is_none();
+                if let Some(report) = self.context.driver.observer.clock_told(*node) {
+                    reports.times.record(&report, self.skew, reports.set_ns);
+                    is_waiting |= reports.times.skewed_ns.is_none();
                 }
             }
-            if !is_waiting && !readings.is_empty() {
-                let nodes = readings.iter().map(|clock| with_report(clock, reports));
-                self.installed(&Confirmation::Clocks {
-                    nodes: nodes.collect(),
-                });
+            if !is_waiting && !self.readings.is_empty() {
+                active.confirm(&self.proof());
             }
-            if self.is_over() || self.wait_to_poll_after(REPORT_INTERVAL) {
+
+            if active.timer.is_over() {
+                return;
+            }
+            let is_stopping = self.context.wait_for(REPORT_INTERVAL);
+            if is_stopping {
                 return;
             }
         }
     }
 
-    /// Reads each clock again before healing, and adds the final and the reported skews to
-    /// `readings`.
-    fn read_again(
-        &mut self,
-        clocks: &dyn Clocks,
-        reports: &ReportsByNode,
-        readings: &mut Vec<SkewedClock>,
-    ) {
-        for node in reports.keys() {
-            self.clock_usage.extend(clocks.usage(*node));
-            let Ok(Some(reading)) = clocks.read(*node) else {
+    /// Reads each clock again before healing. Returns how the nodes have used their clocks.
+    fn read_again(&mut self, hits: &mut Hits) -> ClockUsage {
+        let mut usage = ClockUsage::default();
+        for &node in self.reports.keys() {
+            usage.extend(self.clocks.usage(node));
+            let Ok(Some(reading)) = self.clocks.read(node) else {
                 continue;
             };
-            self.record_hit(*node, reading.pid);
+            hits.record(node, reading.pid);
+
             // The node may have had no process when the fault was injected.
-            if readings.iter().all(|clock| clock.node != *node) {
-                readings.push(first_reading(*node, reading));
+            if self.readings.iter().all(|clock| clock.node != node) {
+                self.readings.push(first_reading(node, reading));
             }
-            for clock in readings.iter_mut().filter(|clock| clock.node == *node) {
+            for clock in self.readings.iter_mut().filter(|clock| clock.node == node) {
                 clock.end_ns = Some(reading.ahead_ns);
             }
         }
-        for clock in readings {
-            *clock = with_report(clock, reports);
+        usage
+    }
+
+    fn was_any_skewed(&self) -> bool {
+        // A strobing clock may have been in its correct phase when it was read.
+        let is_strobe = matches!(self.skew, Skew::Strobe { .. });
+        let mut readings = self.readings.iter();
+        readings.any(|clock| is_strobe || clock.ahead_ns != 0 || clock.end_ns.unwrap_or(0) != 0)
+    }
+
+    fn proof(&self) -> Confirmation {
+        let nodes = self.readings.iter().map(|clock| self.with_report(clock));
+        Confirmation::Clocks {
+            nodes: nodes.collect(),
         }
+    }
+
+    fn times_of(&self, clock: &SkewedClock) -> &TimeReports {
+        &self.reports[&clock.node].times
+    }
+
+    /// Returns `clock` together with the skew that its node has reported.
+    fn with_report(&self, clock: &SkewedClock) -> SkewedClock {
+        let times = self.times_of(clock);
+        SkewedClock {
+            told_ns: times.contradictory_ns.or(times.skewed_ns),
+            ..clock.clone()
+        }
+    }
+
+    /// Returns an explanation if a node reported a time that contradicts the injected skew. Such a
+    /// node does not read the time through the vDSO, or is not the program that was started.
+    fn explain_contradiction(&self) -> Option<String> {
+        let contradicts = |clock: &&SkewedClock| self.times_of(clock).contradictory_ns.is_some();
+        let clock = self.with_report(self.readings.iter().find(contradicts)?);
+        Some(format!(
+            "{clock}: the node reads the time through an interface that the skew does not affect"
+        ))
+    }
+
+    /// Returns an explanation if some nodes report their time but none reported a skewed one.
+    fn explain_unreported_skew(&self) -> Option<String> {
+        let all_times = || self.readings.iter().map(|clock| self.times_of(clock));
+        let has_any_report = all_times().any(|times| times.has_reported);
+        let has_skewed_report = all_times().any(|times| times.skewed_ns.is_some());
+        (has_any_report && !has_skewed_report)
+            .then(|| format!("{}; no node reported a skewed time", self.proof()))
     }
 }
 
 /// Resets the clocks of `nodes` and verifies that they are correct.
 fn reset_clocks(clocks: &dyn Clocks, nodes: &BTreeSet<Node>, failures: &mut Failures) {
     for node in nodes {
-        match clocks.set(*node, None).and_then(|_| clocks.read(*node)) {
+        let reset = clocks.set(*node, None);
+        match reset.and_then(|_| clocks.read(*node)) {
             Ok(reading) => failures.note_healed(reading.is_none_or(|clock| clock.ahead_ns == 0)),
             Err(error) => failures.push_unhealed(error),
         }
     }
-}
-
-fn is_unskewed(clock: &SkewedClock) -> bool {
-    clock.ahead_ns == 0 && clock.end_ns.unwrap_or(0) == 0
 }
 
 fn first_reading(node: Node, Reading { pid, ahead_ns }: Reading) -> SkewedClock {
@@ -141,14 +211,6 @@ fn first_reading(node: Node, Reading { pid, ahead_ns }: Reading) -> SkewedClock 
         ahead_ns,
         told_ns: None,
         end_ns: None,
-    }
-}
-
-fn with_report(clock: &SkewedClock, reports: &ReportsByNode) -> SkewedClock {
-    let (_, node_reports) = &reports[&clock.node];
-    SkewedClock {
-        told_ns: node_reports.contradictory_ns.or(node_reports.skewed_ns),
-        ..clock.clone()
     }
 }
 
@@ -163,28 +225,4 @@ fn explain_bypassed_skew(usage: &ClockUsage) -> Option<String> {
     let describe = |(node, interfaces)| format!("{node} used {}", joined(interfaces, ", "));
     let uses = joined(by_node.iter().map(describe), "; ");
     (!uses.is_empty()).then(|| format!("{uses}, which the skew does not reach"))
-}
-
-/// Returns an explanation if a node reported a time that contradicts the injected skew. Such a node
-/// does not read the time through the vDSO, or is not the program that was started.
-fn explain_contradiction(readings: &[SkewedClock], reports: &ReportsByNode) -> Option<String> {
-    let differs = |clock: &&SkewedClock| reports[&clock.node].1.contradictory_ns.is_some();
-    let clock = readings.iter().find(differs)?;
-    Some(format!(
-        "{clock}: the node reads the time through an interface that the skew does not affect"
-    ))
-}
-
-/// Returns an explanation if some nodes report their time but none reported a skewed one.
-fn explain_unreported_skew(readings: &[SkewedClock], reports: &ReportsByNode) -> Option<String> {
-    let node_reports = || readings.iter().map(|clock| &reports[&clock.node].1);
-    let has_any_report = node_reports().any(|report| report.has_reported);
-    let has_skewed_report = node_reports().any(|report| report.skewed_ns.is_some());
-    if !has_any_report || has_skewed_report {
-        return None;
-    }
-    let proof = Confirmation::Clocks {
-        nodes: readings.to_vec(),
-    };
-    Some(format!("{proof}; no node reported a skewed time"))
 }

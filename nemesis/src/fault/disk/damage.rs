@@ -7,12 +7,16 @@ use std::{
 
 use super::DamageFault;
 use crate::{
+    aim::Aim,
     disk::Disks,
     fault::Damage,
-    fault::injection::{Failures, FaultResult, Injection, at_least_one_ended, each},
+    fault::injection::{
+        Failures, FaultContext, FaultResult, HealTimer, Injection, Pending, Restarter,
+        at_least_one_ended, each,
+    },
     node::Node,
     process::{Lifecycle, State},
-    proof::{Cause, Confirmation, Damaged, DamagedNode, Killed},
+    proof::{Confirmation, DamagedNode, Killed},
     text::spaced,
 };
 
@@ -22,133 +26,149 @@ const OBSERVATION_AGE_MAX: Duration = Duration::from_millis(300);
 /// The time that a leader gets to bring the undamaged nodes up to date.
 const CATCH_UP_TIME: Duration = Duration::from_millis(500);
 
-impl Injection<'_> {
-    pub(crate) fn damage(&mut self, nodes: &BTreeSet<Node>, fault: &DamageFault) -> FaultResult {
-        let damage = fault.damage;
-        let processes = self.processes()?;
-        let disks = self.disks()?;
-        let action = format!("damage the disk of {}: {damage}", spaced(nodes));
-        self.injecting_at(nodes, &action);
-        let had_leader = self.current_leader().is_some();
-        let (killed, mut failures) = at_least_one_ended(each(nodes, |node| processes.kill(node)))?;
-        let mut results = self.damage_each(disks, killed, damage, &mut failures);
-        self.mark_active();
-        if had_leader {
-            self.await_catch_up(nodes);
-        }
-        for result in &results {
-            match processes.start(result.killed.node) {
-                Ok(pid) if result.damaged.bytes > 0 => self.record_hit(result.killed.node, pid),
-                Ok(_) => {}
-                Err(error) => failures.push(error),
-            }
-        }
-        let has_effect = results.iter().any(|result| result.damaged.bytes > 0);
-        if has_effect {
-            self.installed(&Confirmation::Damaged {
-                nodes: results.clone(),
-            });
-        }
-        self.await_healing();
-        for result in &mut results {
-            if let Err(reason) = self.recover(processes, disks, result) {
-                let state = processes.state(result.killed.node);
-                failures.note_healed(matches!(state, State::Running { .. }));
-                failures.push(reason);
-            }
-        }
-        let otherwise = "no stored byte changed";
-        Ok(failures.confirm_if(
-            has_effect,
-            Confirmation::Damaged { nodes: results },
-            otherwise,
-        ))
+pub(crate) fn inject(pending: Injection<'_, Pending>, fault: &DamageFault) -> FaultResult {
+    let context = pending.context;
+    let nodes = &pending.targets.nodes;
+    let processes = context.processes()?;
+    let disks = context.disks()?;
+
+    let action = format!("damage the disk of {}: {}", spaced(nodes), fault.damage);
+    let announced = pending.announce(nodes, &action);
+    let had_leader = context.current_leader().is_some();
+    let kills = each(nodes, |node| processes.kill(node));
+    let (killed, mut failures) = at_least_one_ended(kills)?;
+    let mut damaged = damage_each(context, disks, killed, fault.damage, &mut failures);
+
+    let mut active = announced.activate();
+    if let Some(place) = damaged.place {
+        active.record_place(place);
+    }
+    if had_leader {
+        await_catch_up(context, &active.timer, nodes);
     }
 
-    /// Keeps the damaged `nodes` down until the other nodes have a leader and have had time to
-    /// catch up, or until it is time to heal. [`crate::planner::atlas`] explains why.
-    fn await_catch_up(&self, nodes: &BTreeSet<Node>) {
-        let killed_at = Instant::now();
-        let has_leader = || {
-            let leader = self.current_leader();
-            leader.is_some_and(|node| !nodes.contains(&node))
-        };
-        let mut led_since: Option<Instant> = None;
-        while !self.is_over() {
-            if !has_leader() {
-                led_since = None;
-            } else if let Some(since) = led_since {
-                if since.elapsed() >= CATCH_UP_TIME {
-                    return;
+    // The nodes run on their damaged disks for the rest of the fault.
+    for node in &damaged.nodes {
+        match processes.start(node.killed.node) {
+            Ok(pid) if node.damaged.bytes > 0 => active.hits().record(node.killed.node, pid),
+            Ok(_) => {}
+            Err(error) => failures.push(error),
+        }
+    }
+    let has_effect = damaged.nodes.iter().any(|node| node.damaged.bytes > 0);
+    if has_effect {
+        active.confirm(&Confirmation::Damaged {
+            nodes: damaged.nodes.clone(),
+        });
+    }
+
+    active.await_healing();
+    for node in &mut damaged.nodes {
+        if let Err(reason) = recover(context, processes, disks, node) {
+            let state = processes.state(node.killed.node);
+            failures.note_healed(matches!(state, State::Running { .. }));
+            failures.push(reason);
+        }
+    }
+
+    let proof = Confirmation::Damaged {
+        nodes: damaged.nodes,
+    };
+    Ok(failures.confirm_if(has_effect, proof, "no stored byte changed"))
+}
+
+/// The damage that one fault has done.
+#[derive(Default)]
+struct DamagedDisks {
+    nodes: Vec<DamagedNode>,
+    /// The files and the region that were hit, if the fault is aimed.
+    place: Option<Aim>,
+}
+
+/// Applies `damage` to the disk of each of the `killed` processes.
+fn damage_each(
+    context: FaultContext<'_>,
+    disks: &dyn Disks,
+    killed: Vec<Killed>,
+    damage: Damage,
+    failures: &mut Failures,
+) -> DamagedDisks {
+    let mut all = DamagedDisks::default();
+    for killed in killed {
+        let node = killed.node;
+        let seed = context.seed_of(node);
+
+        // The first disk resolves the aim, so that all nodes are damaged in the same class of files
+        // and the same region.
+        let result = match all.place.as_ref().or(context.fault().aim.as_ref()) {
+            None => disks.damage(node, damage, seed),
+            Some(aim) => match disks.damage_at(node, (damage, aim), seed) {
+                Ok((damaged, place)) => {
+                    all.place = Some(place);
+                    Ok(damaged)
                 }
-            } else if killed_at.elapsed() >= OBSERVATION_AGE_MAX {
-                // An earlier observation could predate the kill.
-                led_since = Some(Instant::now());
-            }
-            self.wait_to_poll();
+                Err(error) => Err(error),
+            },
+        };
+        if let Err(error) = &result {
+            failures.push(error);
+        }
+
+        all.nodes.push(DamagedNode {
+            killed,
+            damaged: result.unwrap_or_default(),
+            refused: false,
+        });
+    }
+    all
+}
+
+/// Keeps the `damaged` nodes down until the other nodes have a leader and have had time to catch
+/// up, or until it is time to heal. [`crate::planner::atlas`] explains why.
+fn await_catch_up(context: FaultContext<'_>, timer: &HealTimer<'_>, damaged: &BTreeSet<Node>) {
+    let killed_at = Instant::now();
+    let mut led_since: Option<Instant> = None;
+    while !timer.is_over() {
+        let leader = context.current_leader();
+        let has_leader = leader.is_some_and(|node| !damaged.contains(&node));
+
+        match led_since {
+            _ if !has_leader => led_since = None,
+            Some(since) if since.elapsed() >= CATCH_UP_TIME => return,
+            // An earlier observation could predate the kill.
+            None if killed_at.elapsed() >= OBSERVATION_AGE_MAX => led_since = Some(Instant::now()),
+            Some(_) | None => {}
+        }
+        context.wait_to_poll();
+    }
+}
+
+/// Waits until the node of `record` serves on its damaged disk and keeps running. If it does not,
+/// undoes the damage and restarts it.
+fn recover(
+    context: FaultContext<'_>,
+    processes: &dyn Lifecycle,
+    disks: &dyn Disks,
+    record: &mut DamagedNode,
+) -> Result<(), String> {
+    let restarter = Restarter::new(context, processes);
+    let node = record.killed.node;
+
+    if let State::Running { pid } = processes.state(node)
+        && let Ok(successor) = restarter.await_serving(node, pid, Instant::now())
+    {
+        let has_exited = restarter.await_exit(node, context.driver.timeouts.refusal);
+        if !has_exited {
+            record.killed.successor = Some(successor);
+            return Ok(());
         }
     }
 
-    fn damage_each(
-        &mut self,
-        disks: &dyn Disks,
-        killed: Vec<Killed>,
-        damage: Damage,
-        failures: &mut Failures,
-    ) -> Vec<DamagedNode> {
-        let mut results = Vec::new();
-        for killed in killed {
-            let node = killed.node;
-            let seed = self.seed_of(killed.node);
-            // All nodes are damaged in the same class of files and the same region.
-            let aim = match &self.cause {
-                Some(Cause::Place(aim)) => Some(aim),
-                _ => self.planned.fault.aim.as_ref(),
-            };
-            let damaged = match aim.map(|aim| disks.damage_at(node, (damage, aim), seed)) {
-                None => disks.damage(node, damage, seed),
-                Some(aimed) => aimed.map(|(damaged, aim)| {
-                    self.cause = Some(Cause::Place(aim));
-                    damaged
-                }),
-            };
-            let damaged = damaged.unwrap_or_else(|error| {
-                failures.push(error);
-                Damaged::default()
-            });
-            results.push(DamagedNode {
-                killed,
-                damaged,
-                refused: false,
-            });
-        }
-        results
+    record.refused = true;
+    if matches!(processes.state(node), State::Running { .. }) {
+        processes.kill(node).map_err(|error| error.to_string())?;
     }
-
-    /// Waits until the node serves on its damaged disk and keeps running. If it does not, undoes
-    /// the damage and restarts it.
-    fn recover(
-        &self,
-        processes: &dyn Lifecycle,
-        disks: &dyn Disks,
-        result: &mut DamagedNode,
-    ) -> Result<(), String> {
-        let node = result.killed.node;
-        if let State::Running { pid } = processes.state(node) {
-            let since = Instant::now();
-            if let Ok(successor) = self.await_serving(processes, node, pid, since)
-                && !self.exits_within(processes, node, self.driver.timeouts.refusal)
-            {
-                result.killed.successor = Some(successor);
-                return Ok(());
-            }
-        }
-        result.refused = true;
-        if matches!(processes.state(node), State::Running { .. }) {
-            processes.kill(node).map_err(|error| error.to_string())?;
-        }
-        disks.repair(node).map_err(|error| error.to_string())?;
-        result.killed.successor = Some(self.start_one(processes, node)?);
-        Ok(())
-    }
+    disks.repair(node).map_err(|error| error.to_string())?;
+    record.killed.successor = Some(restarter.start_one(node)?);
+    Ok(())
 }

@@ -6,11 +6,14 @@ use std::collections::BTreeSet;
 
 use super::DiskFault;
 use crate::{
-    backend::{AdminCommand, AdminCommandKind},
     disk::{DiskFaultId, Disks},
     fault::{
         DiskFaultKind,
-        injection::{Abort, Failures, FaultResult, Injection, Stimulus, each},
+        injection::{
+            Abort, Active, Failures, FaultContext, FaultResult, Hits, Injection, Pending,
+            Restarter, each,
+            stimulus::{self, StimulusSchedule},
+        },
     },
     node::Node,
     process::{State, UnexpectedExit},
@@ -18,126 +21,152 @@ use crate::{
     text::spaced,
 };
 
-impl Injection<'_> {
-    pub(crate) fn disk_failure(
-        &mut self,
-        nodes: &BTreeSet<Node>,
-        fault: &DiskFault,
-    ) -> FaultResult {
-        let kind = fault.ailment;
-        let disks = self.disks()?;
-        let action = format!("inject {kind} on the disk of {}", spaced(nodes));
-        self.injecting_at(nodes, &action);
-        let (mut installed, errors) = each(nodes, |node| {
-            let no_hits = DiskHits {
-                node,
-                requests: 0,
-                successor: None,
-            };
-            disks.install(node, kind).map(|id| (id, no_hits))
-        });
-        let mut failures = Failures::of(&errors);
-        if installed.is_empty() {
-            return Err(Abort::failed(format!(
-                "failed to install the disk fault: {failures}"
-            )));
+/// The number of stimulus rounds that request a snapshot, if that can hit the fault.
+const SNAPSHOT_ROUNDS: usize = 2;
+
+/// The number of rounds after which no stimulus is applied. Those without a snapshot restart.
+const STIMULUS_ROUNDS: usize = 3;
+
+pub(crate) fn inject(pending: Injection<'_, Pending>, fault: &DiskFault) -> FaultResult {
+    let context = pending.context;
+    let nodes = &pending.targets.nodes;
+    let backend = context.disks()?;
+    let kind = fault.ailment;
+
+    let action = format!("inject {kind} on the disk of {}", spaced(nodes));
+    let announced = pending.announce(nodes, &action);
+    let installed = each(nodes, |node| {
+        let id = backend.install(node, kind);
+        id.map(|id| FaultyDisk::new(id, node))
+    });
+    let mut failures = Failures::of(&installed.errors);
+    if installed.done.is_empty() {
+        let reason = format!("failed to install the disk fault: {failures}");
+        return Err(Abort::failed(reason));
+    }
+
+    let mut faulty = FaultyDisks {
+        context,
+        backend,
+        kind,
+        disks: installed.done,
+        restarted: BTreeSet::new(),
+    };
+    let mut active = announced.activate();
+    faulty.watch_requests(&mut active);
+
+    let mut healing = active.start_healing();
+    faulty.heal(healing.hits(), &mut failures);
+    if kind.is_detectable() {
+        faulty.restart_exited(healing.hits(), &mut failures);
+    }
+
+    if faulty.was_hit() {
+        healing.confirm(&faulty.proof());
+    }
+    let otherwise = "no disk request hit the fault";
+    Ok(failures.confirm_if(faulty.was_hit(), faulty.proof(), otherwise))
+}
+
+/// The disks on which one fault is installed.
+struct FaultyDisks<'a> {
+    context: FaultContext<'a>,
+    backend: &'a dyn Disks,
+    kind: DiskFaultKind,
+    disks: Vec<FaultyDisk>,
+    /// The nodes that a stimulus has restarted.
+    restarted: BTreeSet<Node>,
+}
+
+impl FaultyDisks<'_> {
+    /// Counts the requests that hit the fault until it is time to heal, and confirms the fault at
+    /// the first one. Until then, applies stimuli.
+    fn watch_requests(&mut self, active: &mut Injection<'_, Active>) {
+        let nodes: BTreeSet<Node> = self.disks.iter().map(|disk| disk.record.node).collect();
+        let mut stimuli = StimulusSchedule::new(self.context);
+        loop {
+            if !active.is_confirmed() {
+                active.timer.postpone_if_down(&nodes);
+            }
+            if active.timer.is_over() {
+                return;
+            }
+
+            for disk in &mut self.disks {
+                let requests = self.backend.met(disk.id).unwrap_or(0);
+                disk.update(self.context, requests, active.hits());
+            }
+            if self.was_hit() {
+                active.confirm(&self.proof());
+            }
+
+            if !active.is_confirmed()
+                && let Some(round) = stimuli.poll()
+            {
+                self.force_disk_use(active, &nodes, round);
+            }
+            self.context.wait_to_poll();
         }
-        self.mark_active();
-        let restarted = self.watch_requests(disks, &mut installed, kind);
-        self.healing();
-        let mut hits = Vec::new();
-        for (id, mut disk) in installed {
-            match disks.heal(id) {
+    }
+
+    /// Makes `nodes` use their disks: with a snapshot if possible, and otherwise with a restart.
+    fn force_disk_use(
+        &mut self,
+        active: &mut Injection<'_, Active>,
+        nodes: &BTreeSet<Node>,
+        round: usize,
+    ) {
+        let needs_reads = matches!(
+            self.kind,
+            DiskFaultKind::ReadError | DiskFaultKind::ReadFlip
+        );
+        if !needs_reads && round < SNAPSHOT_ROUNDS {
+            let has_requested = stimulus::request_snapshots(active, nodes);
+            if has_requested {
+                return;
+            }
+        }
+
+        // Only a fault that a node can detect reserves that node, and so may restart it.
+        if self.kind.is_detectable() && round < STIMULUS_ROUNDS {
+            self.restarted.extend(stimulus::restart(active, nodes));
+        }
+    }
+
+    /// Removes the fault from all disks, and takes their final counts. A disk for which that fails
+    /// has no final count, and is left out of the evidence.
+    fn heal(&mut self, hits: &mut Hits, failures: &mut Failures) {
+        for mut disk in std::mem::take(&mut self.disks) {
+            let id = disk.id;
+            match self.backend.heal(id) {
                 Ok(requests) => {
-                    self.update_hits(&mut disk, requests);
-                    hits.push(disk);
+                    disk.update(self.context, requests, hits);
+                    self.disks.push(disk);
                 }
                 Err(error) => failures.push(format!("failed to heal: {error}")),
             }
-            failures.note_healed(!disks.ailments().contains(&id));
-        }
-        if kind.is_detectable() {
-            self.restart_exited(&mut hits, &restarted, &mut failures);
-        }
-        let was_hit = hits.iter().any(|disk| disk.requests > 0);
-        let proof = Confirmation::DiskMet { nodes: hits };
-        if was_hit {
-            self.installed(&proof);
-        }
-        Ok(failures.confirm_if(was_hit, proof, "no disk request hit the fault"))
-    }
-
-    /// Polls the number of disk requests that the fault has affected, until it is time to heal.
-    /// Reports the fault as confirmed at the first such request, and records which processes made
-    /// them. Returns the nodes that were restarted to force them to use their disks.
-    fn watch_requests(
-        &mut self,
-        disks: &dyn Disks,
-        installed: &mut [(DiskFaultId, DiskHits)],
-        kind: DiskFaultKind,
-    ) -> BTreeSet<Node> {
-        let mut restarted = BTreeSet::new();
-        let nodes: BTreeSet<Node> = installed.iter().map(|(_, disk)| disk.node).collect();
-        loop {
-            let is_time_to_heal = if self.is_installed {
-                self.is_over()
-            } else {
-                self.is_over_unless_postponed(&nodes)
-            };
-            if is_time_to_heal {
-                break;
-            }
-            for (id, disk) in installed.iter_mut() {
-                self.update_hits(disk, disks.met(*id).unwrap_or(0));
-            }
-            if installed.iter().any(|(_, disk)| disk.requests > 0) {
-                let nodes = installed.iter().map(|(_, disk)| disk.clone()).collect();
-                self.installed(&Confirmation::DiskMet { nodes });
-            }
-            if !self.is_installed
-                && let Some(round) = self.next_stimulus()
-            {
-                restarted.extend(self.force_disk_use(&nodes, kind, round));
-            }
-            self.wait_to_poll();
-        }
-        restarted
-    }
-
-    /// Updates the number of requests that hit the fault. If it grew, attributes the hit to the
-    /// node's current or most recent process.
-    fn update_hits(&mut self, disk: &mut DiskHits, requests: u64) {
-        let before = std::mem::replace(&mut disk.requests, requests);
-        if let Some(processes) = self.driver.backends.processes.as_deref()
-            && requests > before
-            && let State::Running { pid }
-            | State::Paused { pid }
-            | State::Died(UnexpectedExit { pid, .. }) = processes.state(disk.node)
-        {
-            self.record_hit(disk.node, pid);
+            failures.note_healed(!self.backend.ailments().contains(&id));
         }
     }
 
-    /// Restarts the nodes that exited because of the healed fault, and waits for the nodes in
-    /// `restarted`, which were restarted to force them to use their disks, to serve.
-    fn restart_exited(
-        &mut self,
-        hits: &mut [DiskHits],
-        restarted: &BTreeSet<Node>,
-        failures: &mut Failures,
-    ) {
-        let Some(processes) = self.driver.backends.processes.as_deref() else {
+    /// Restarts the nodes that exited because of the healed fault, and waits until those that a
+    /// stimulus restarted serve.
+    fn restart_exited(&mut self, hits: &mut Hits, failures: &mut Failures) {
+        let Ok(processes) = self.context.processes() else {
             return;
         };
-        for disk in hits {
-            let restarted = restarted.contains(&disk.node);
-            if disk.requests == 0 && !restarted {
+        let restarter = Restarter::new(self.context, processes);
+
+        for FaultyDisk { record, .. } in &mut self.disks {
+            let was_restarted = self.restarted.contains(&record.node);
+            if record.requests == 0 && !was_restarted {
                 continue;
             }
-            match self.settle(processes, disk.node, restarted) {
-                Ok(successor) => disk.successor = successor,
+
+            match restarter.restart_if_exited(record.node, was_restarted, hits) {
+                Ok(successor) => record.successor = successor,
                 Err(reason) => {
-                    let state = processes.state(disk.node);
+                    let state = processes.state(record.node);
                     failures.note_healed(matches!(state, State::Running { .. }));
                     failures.push(reason);
                 }
@@ -145,30 +174,48 @@ impl Injection<'_> {
         }
     }
 
-    /// Makes `nodes` use their faulty disks, and returns those that were restarted for it.
-    ///
-    /// Rounds 0 and 1 request a snapshot, if the nodes support that and the fault affects writes.
-    /// Otherwise, rounds 0 to 2 restart the nodes, if they can detect the fault.
-    fn force_disk_use(
-        &mut self,
-        nodes: &BTreeSet<Node>,
-        kind: DiskFaultKind,
-        round: usize,
-    ) -> BTreeSet<Node> {
-        let needs_reads = matches!(kind, DiskFaultKind::ReadError | DiskFaultKind::ReadFlip);
-        let mut snapshotting = nodes.clone();
-        snapshotting.retain(|node| self.can_order(*node, AdminCommandKind::Snapshot));
-        match self.driver.backends.admin.as_deref() {
-            Some(admin) if !needs_reads && round < 2 && !snapshotting.is_empty() => {
-                self.record_stimulus(Stimulus::Snapshot(snapshotting.clone()));
-                for node in &snapshotting {
-                    // A node that cannot write the snapshot may exit instead of responding.
-                    let _ = admin.order(*node, &AdminCommand::Snapshot);
-                }
-                BTreeSet::new()
+    fn was_hit(&self) -> bool {
+        self.disks.iter().any(|disk| disk.record.requests > 0)
+    }
+
+    fn proof(&self) -> Confirmation {
+        let records = self.disks.iter().map(|disk| disk.record.clone());
+        Confirmation::DiskMet {
+            nodes: records.collect(),
+        }
+    }
+}
+
+/// The fault on one node's disk.
+struct FaultyDisk {
+    id: DiskFaultId,
+    record: DiskHits,
+}
+
+impl FaultyDisk {
+    fn new(id: DiskFaultId, node: Node) -> Self {
+        let record = DiskHits {
+            node,
+            requests: 0,
+            successor: None,
+        };
+        Self { id, record }
+    }
+
+    /// Sets the number of requests that hit the fault. If it grew, attributes the hit to the node's
+    /// current or most recent process.
+    fn update(&mut self, context: FaultContext<'_>, requests: u64, hits: &mut Hits) {
+        let has_grown = requests > self.record.requests;
+        self.record.requests = requests;
+
+        let node = self.record.node;
+        if has_grown && let Ok(processes) = context.processes() {
+            match processes.state(node) {
+                State::Running { pid }
+                | State::Paused { pid }
+                | State::Died(UnexpectedExit { pid, .. }) => hits.record(node, pid),
+                State::Absent | State::Ended { .. } => {}
             }
-            _ if kind.is_detectable() && round < 3 => self.force_restart(nodes),
-            _ => BTreeSet::new(),
         }
     }
 }

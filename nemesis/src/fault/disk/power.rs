@@ -19,8 +19,11 @@ use crate::{
     disk::Disks,
     fault::{
         Keep,
-        injection::{Abort, Failures, FaultResult, Injection, at_least_one_ended, each},
-        partition::injection::failed_heal,
+        injection::{
+            Failures, FaultContext, FaultResult, Injection, Pending, Restarter, at_least_one_ended,
+            each,
+        },
+        network::{failed_heal, install_partition},
     },
     grudge::Grudge,
     network::Network,
@@ -30,83 +33,95 @@ use crate::{
     text::spaced,
 };
 
-impl Injection<'_> {
-    pub(crate) fn power_loss(&mut self, nodes: &BTreeSet<Node>, fault: &PowerLoss) -> FaultResult {
-        let keep = fault.keep;
-        let processes = self.processes()?;
-        let network = self.network()?;
-        let disks = self.disks()?;
-        let action = format!("cut power to {}", spaced(nodes));
-        self.injecting_at(nodes, &action);
-        let cut = self.install_partition(network, &isolation(nodes, self.node_count()))?;
-        // The fault's window starts here, because tearing down the node can take more than a second
-        // if the backend cannot replace its namespace.
-        let cut_ns = (self.driver.clock)();
-        let power_cut = lock(self.driver.power_cut);
-        let killed = at_least_one_ended(each(nodes, |node| processes.kill(node)));
-        let (killed, mut failures) = killed.map_err(|mut abort| {
-            if let Err(error) = network.heal(cut) {
+pub(crate) fn inject(pending: Injection<'_, Pending>, fault: &PowerLoss) -> FaultResult {
+    let context = pending.context;
+    let nodes = &pending.targets.nodes;
+    let processes = context.processes()?;
+    let network = context.network()?;
+    let disks = context.disks()?;
+
+    let announced = pending.announce(nodes, &format!("cut power to {}", spaced(nodes)));
+    let grudge = isolation(nodes, context.node_count());
+    let (announced, partition) = install_partition(announced, network, &grudge)?;
+    let isolated_ns = context.now_ns();
+
+    // While this is locked, the heal of an overlapping fault cannot start one of the nodes.
+    let power_cut = lock(context.driver.power_cut);
+    let kills = each(nodes, |node| processes.kill(node));
+    let (killed, mut failures) = match at_least_one_ended(kills) {
+        Ok(killed) => killed,
+        Err(mut abort) => {
+            if let Err(error) = network.heal(partition) {
                 abort.healed &= failed_heal(&error).healed;
             }
-            abort
-        })?;
-        let mut lost = self.lose_power(disks, network, killed, keep, &mut failures);
-        for node in lost.iter().map(|lost| lost.killed.node) {
-            if let Err(error) = processes.reboot(node, self.boot_id(node)) {
-                failures.push(error);
-            }
+            return Err(abort);
         }
-        drop(power_cut);
-        self.mark_active_since(cut_ns);
-        // It was not a power loss if the node survived, kept its unsynced writes or stayed
-        // reachable.
-        if failures.is_empty() {
-            self.installed(&Confirmation::PowerLost {
-                nodes: lost.clone(),
-            });
+    };
+    let mut lost = lose_state(context, disks, network, killed, fault.keep, &mut failures);
+    for node in lost.iter().map(|lost| lost.killed.node) {
+        if let Err(error) = processes.reboot(node, boot_id(context, node)) {
+            failures.push(error);
         }
-        self.await_healing();
-        if let Err(error) = network.heal(cut) {
-            let Abort { reason, healed, .. } = failed_heal(&error);
-            failures.push(format!("failed to reconnect the node: {reason}"));
-            failures.note_healed(healed);
-        }
-        self.restart_all(processes, &mut lost, &mut failures);
-        Ok(failures.confirm(Confirmation::PowerLost { nodes: lost }))
+    }
+    drop(power_cut);
+
+    // The window starts at the isolation, because tearing down a node can take more than a second
+    // if the backend cannot replace its namespace.
+    let mut active = announced.activate_since(isolated_ns);
+    // It was not a power loss if the node survived, kept its unsynced writes or stayed reachable.
+    if failures.is_empty() {
+        active.confirm(&Confirmation::PowerLost {
+            nodes: lost.clone(),
+        });
     }
 
-    /// Returns the boot id that `node` has after this fault.
-    fn boot_id(&self, node: Node) -> u128 {
-        // The disk uses the first stream of the same seed.
-        let mut rng = ChaCha8Rng::seed_from_u64(self.seed_of(node));
-        rng.set_stream(1);
-        u128::from(rng.next_u64()) << 64 | u128::from(rng.next_u64())
+    active.await_healing();
+    if let Err(error) = network.heal(partition) {
+        let abort = failed_heal(&error);
+        failures.push(format!("failed to reconnect the node: {}", abort.reason));
+        failures.note_healed(abort.healed);
     }
+    Restarter::new(context, processes).restart_all(&mut lost, &mut failures);
+    Ok(failures.confirm(Confirmation::PowerLost { nodes: lost }))
+}
 
-    /// Drops the unsynced writes and the network state of each killed node.
-    fn lose_power(
-        &self,
-        disks: &dyn Disks,
-        network: &dyn Network,
-        killed: Vec<Killed>,
-        keep: Keep,
-        failures: &mut Failures,
-    ) -> Vec<PowerLost> {
-        let mut lost = Vec::new();
-        for killed in killed {
-            let node = killed.node;
-            let disk_loss = disks.lose_power(node, keep, self.seed_of(node));
-            let disk_loss = disk_loss.inspect_err(|error| failures.push(error));
-            lost.push(PowerLost {
-                killed,
-                lost: disk_loss.unwrap_or_default(),
-            });
-            if let Err(error) = network.renew(node) {
-                failures.push(error);
-            }
+/// Drops the unsynced writes and the network state of each killed node.
+fn lose_state(
+    context: FaultContext<'_>,
+    disks: &dyn Disks,
+    network: &dyn Network,
+    killed: Vec<Killed>,
+    keep: Keep,
+    failures: &mut Failures,
+) -> Vec<PowerLost> {
+    let mut lost = Vec::new();
+    for killed in killed {
+        let node = killed.node;
+        let disk_loss = disks.lose_power(node, keep, context.seed_of(node));
+        if let Err(error) = &disk_loss {
+            failures.push(error);
         }
-        lost
+        lost.push(PowerLost {
+            killed,
+            lost: disk_loss.unwrap_or_default(),
+        });
+
+        if let Err(error) = network.renew(node) {
+            failures.push(error);
+        }
     }
+    lost
+}
+
+/// Returns the boot id that `node` has after the fault.
+fn boot_id(context: FaultContext<'_>, node: Node) -> u128 {
+    // The disk uses the first stream of the same seed.
+    let mut rng = ChaCha8Rng::seed_from_u64(context.seed_of(node));
+    rng.set_stream(1);
+
+    let high = rng.next_u64();
+    let low = rng.next_u64();
+    u128::from(high) << 64 | u128::from(low)
 }
 
 /// Returns a grudge that blocks all traffic between `nodes` and every other node or client.

@@ -10,9 +10,9 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::Injection;
+use super::context::FaultContext;
 use crate::{
-    fault::{ActionSpec, FaultSpec, ScheduledFault, Shape, Targets},
+    fault::{FaultSpec, ScheduledFault},
     node::Node,
 };
 
@@ -25,19 +25,9 @@ const FIRST_WRITE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Returns true if `fault` is aimed at the leader and keeps it from leading until it is healed.
 pub fn takes_out_leader(fault: &FaultSpec) -> bool {
-    // A fault that waits for an event may never happen.
-    let is_timely = !fault.restarts_at_once() && !fault.waits_for_event();
-    let is_aimed = match &fault.action {
-        ActionSpec::Partition(shape) => {
-            matches!(shape, Shape::IsolateLeader | Shape::IsolateLeaders)
-        }
-        ActionSpec::Kill(_)
-        | ActionSpec::Pause(_)
-        | ActionSpec::Stop(_)
-        | ActionSpec::PowerLoss(_) => fault.targets() == Some(&Targets::Leader),
-        _ => false,
-    };
-    is_timely && is_aimed && fault.needs_leader()
+    // A crash that is undone immediately may cause no election, and an event may never happen.
+    let is_certain = !fault.restarts_at_once() && !fault.waits_for_event();
+    is_certain && fault.needs_leader() && fault.action.keeps_leader_out()
 }
 
 /// Returns the time in the schedule by which the election that `planned` causes should be over.
@@ -49,48 +39,77 @@ pub(crate) fn planned_election_end_ms(planned: &ScheduledFault) -> u64 {
 /// The election that one fault waits for.
 pub(crate) struct Election<'a> {
     /// A function that returns the number of writes acknowledged so far.
-    pub(crate) writes: &'a (dyn Fn() -> u64 + Sync),
-    /// The time at which the wait ended, and whether there was a new leader.
-    pub(crate) outcome: OnceLock<(Instant, bool)>,
+    writes: &'a (dyn Fn() -> u64 + Sync),
+    end: OnceLock<ElectionEnd>,
 }
 
-impl Injection<'_> {
-    /// Waits for a new leader and for a write after it, and postpones the heal by the time that
-    /// this took longer than planned. Does nothing if the fault awaits no election.
-    pub(super) fn await_election(&mut self) {
-        let Some(election) = self.election else {
-            return;
-        };
-        let is_elected = self.await_new_leader();
-        let writes_before = (election.writes)();
+/// The end of the wait for an election.
+#[derive(Clone, Copy)]
+pub(crate) struct ElectionEnd {
+    pub(crate) time: Instant,
+    /// Whether there was a new leader. If not, the wait timed out or was stopped.
+    pub(crate) has_new_leader: bool,
+}
+
+impl<'a> Election<'a> {
+    pub(crate) fn new(writes: &'a (dyn Fn() -> u64 + Sync)) -> Self {
+        Self {
+            writes,
+            end: OnceLock::new(),
+        }
+    }
+
+    /// Returns how the wait ended, or `None` if it has not.
+    pub(crate) fn end(&self) -> Option<ElectionEnd> {
+        self.end.get().copied()
+    }
+
+    /// Waits for a new leader and for a write after it. Returns the time at which the wait ended.
+    pub(super) fn wait(
+        &self,
+        context: FaultContext<'_>,
+        old_leaders: &[Node],
+        affected: &[Node],
+    ) -> Instant {
+        let has_new_leader = await_new_leader(context, old_leaders, affected);
+
+        let writes_before = (self.writes)();
         let until = Instant::now() + FIRST_WRITE_TIMEOUT;
-        while is_elected && (election.writes)() == writes_before && Instant::now() < until {
-            if self.wait_to_poll() {
+        while has_new_leader && (self.writes)() == writes_before && Instant::now() < until {
+            let is_stopping = context.wait_to_poll();
+            if is_stopping {
                 break;
             }
         }
-        let (ended, _) = *election
-            .outcome
-            .get_or_init(|| (Instant::now(), is_elected));
-        let rest_ms = self.planned.heal_ms() - planned_election_end_ms(self.planned);
-        self.heal_at = self.heal_at.max(ended + Duration::from_millis(rest_ms));
-    }
 
-    /// Returns true once an unaffected node has become the leader, or false after the leader
-    /// timeout or a stop. A claim that predates the fault does not count, because it is stale.
-    fn await_new_leader(&self) -> bool {
-        let until = Instant::now() + self.driver.timeouts.leader;
-        let mut stale = self.leaders.clone();
-        loop {
-            let leaders = self.current_leaders();
-            stale.retain(|node| leaders.contains(node));
-            let is_new = |node: &Node| !stale.contains(node) && !self.nodes.contains(node);
-            if leaders.iter().any(is_new) {
-                return true;
-            }
-            if Instant::now() >= until || self.wait_to_poll() {
-                return false;
-            }
+        let end = self.end.get_or_init(|| ElectionEnd {
+            time: Instant::now(),
+            has_new_leader,
+        });
+        end.time
+    }
+}
+
+/// Returns true once a node that is not `affected` has become the leader, or false after the leader
+/// timeout or a stop.
+fn await_new_leader(context: FaultContext<'_>, old_leaders: &[Node], affected: &[Node]) -> bool {
+    let until = Instant::now() + context.driver.timeouts.leader;
+    // A claim that predates the fault is stale. Such a node counts only after it has dropped it.
+    let mut stale = old_leaders.to_vec();
+    loop {
+        let leaders = context.current_leaders();
+        stale.retain(|node| leaders.contains(node));
+        let is_new = |node: &Node| !stale.contains(node) && !affected.contains(node);
+        if leaders.iter().any(is_new) {
+            return true;
+        }
+
+        if Instant::now() >= until {
+            return false;
+        }
+        let is_stopping = context.wait_to_poll();
+        if is_stopping {
+            return false;
         }
     }
 }

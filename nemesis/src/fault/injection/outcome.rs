@@ -9,8 +9,44 @@ use crate::{
     sync::in_parallel,
 };
 
-/// A fault's effect and whether it was fully healed, or the reason it was aborted.
-pub(crate) type FaultResult<E = FaultEffect> = Result<(E, bool), Abort>;
+/// The result of the function that injects and heals a fault.
+pub(crate) type FaultResult = Result<Outcome, Abort>;
+
+/// The end of a fault.
+pub(crate) struct Outcome {
+    pub(crate) effect: FaultEffect,
+    /// Whether the fault is known to be inactive.
+    pub(crate) healed: bool,
+}
+
+impl Outcome {
+    /// Returns the outcome of a fault that left nothing active.
+    pub(crate) fn healed(effect: FaultEffect) -> Self {
+        Self {
+            effect,
+            healed: true,
+        }
+    }
+
+    /// Returns the outcome of a fault that affected nothing and left nothing active.
+    pub(crate) fn no_effect(reason: impl Into<String>) -> Self {
+        Self::healed(FaultEffect::NoEffect(reason.into()))
+    }
+}
+
+impl From<Abort> for Outcome {
+    fn from(abort: Abort) -> Self {
+        let effect = if abort.is_skipped {
+            FaultEffect::Skipped(abort.reason)
+        } else {
+            FaultEffect::Indeterminate(abort.reason)
+        };
+        Self {
+            effect,
+            healed: abort.healed,
+        }
+    }
+}
 
 /// The reason that a fault ended without evidence: it was skipped, or a backend failed.
 pub(crate) struct Abort {
@@ -53,22 +89,29 @@ impl Abort {
     /// Returns the abort for a fault that affected no node. The fault counts as skipped if every
     /// node was in the wrong state for it, and as failed otherwise.
     pub(crate) fn nothing_done(errors: &[ProcessError]) -> Self {
-        let is_refusal = |error| matches!(error, &ProcessError::State { .. });
+        let is_wrong_state = |error| matches!(error, &ProcessError::State { .. });
         let reason = Failures::of(errors).to_string();
-        match (reason.is_empty(), errors.iter().all(is_refusal)) {
-            (true, _) => Self::skipped("the fault has no target nodes"),
-            (false, true) => Self::skipped(reason),
-            (false, false) => Self::failed(reason),
+        if errors.is_empty() {
+            Self::skipped("the fault has no target nodes")
+        } else if errors.iter().all(is_wrong_state) {
+            Self::skipped(reason)
+        } else {
+            Self::failed(reason)
         }
     }
 }
 
-/// The results from the nodes on which an action succeeded, and the errors from the others.
-type NodeResults<T, E = ProcessError> = (Vec<T>, Vec<E>);
+/// The results of one action on several nodes.
+pub(crate) struct NodeResults<T, E = ProcessError> {
+    /// The results from the nodes on which the action succeeded.
+    pub(crate) done: Vec<T>,
+    /// The errors from the other nodes.
+    pub(crate) errors: Vec<E>,
+}
 
 /// Aborts the fault unless the action succeeded on at least one node.
 pub(crate) fn at_least_one<T>(results: NodeResults<T>) -> Result<(Vec<T>, Failures), Abort> {
-    let (done, errors) = results;
+    let NodeResults { done, errors } = results;
     if done.is_empty() {
         Err(Abort::nothing_done(&errors))
     } else {
@@ -79,8 +122,7 @@ pub(crate) fn at_least_one<T>(results: NodeResults<T>) -> Result<(Vec<T>, Failur
 /// Aborts the fault unless at least one process was terminated. A termination that timed out leaves
 /// the fault unhealed (see [`is_timeout`]).
 pub(crate) fn at_least_one_ended<T>(results: NodeResults<T>) -> Result<(Vec<T>, Failures), Abort> {
-    let (_, errors) = &results;
-    let healed = !errors.iter().any(is_timeout);
+    let healed = !results.errors.iter().any(is_timeout);
     let (ended, mut failures) = at_least_one(results).map_err(|abort| Abort { healed, ..abort })?;
     failures.note_healed(healed);
     Ok((ended, failures))
@@ -117,7 +159,7 @@ fn split<T, E>(results: impl Iterator<Item = Result<T, E>>) -> NodeResults<T, E>
             Err(error) => errors.push(error),
         }
     }
-    (done, errors)
+    NodeResults { done, errors }
 }
 
 /// The errors that occurred while a fault was injected or healed.
@@ -163,12 +205,15 @@ impl Failures {
     }
 
     /// Returns `effect` together with whether the fault was fully healed.
-    pub(crate) fn conclude<E>(&self, effect: E) -> (E, bool) {
-        (effect, !self.is_unhealed)
+    pub(crate) fn conclude(&self, effect: FaultEffect) -> Outcome {
+        Outcome {
+            effect,
+            healed: !self.is_unhealed,
+        }
     }
 
     /// Returns a confirmed effect with `proof`, or an indeterminate one if any error occurred.
-    pub(crate) fn confirm(&self, proof: Confirmation) -> (FaultEffect, bool) {
+    pub(crate) fn confirm(&self, proof: Confirmation) -> Outcome {
         self.conclude(if self.is_empty() {
             FaultEffect::Installed(proof)
         } else {
@@ -184,7 +229,7 @@ impl Failures {
         was_hit: bool,
         proof: Confirmation,
         otherwise: &str,
-    ) -> (FaultEffect, bool) {
+    ) -> Outcome {
         if was_hit || !self.is_empty() {
             self.confirm(proof)
         } else {

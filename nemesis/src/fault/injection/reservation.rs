@@ -49,12 +49,12 @@ pub(crate) struct ReservationGuard<'a> {
 impl Reservation {
     /// Returns true if this reservation blocks the fault `next`.
     fn blocks(&self, next: &ScheduledFault) -> bool {
-        let gap = match next.fault.trigger {
-            // Its event has just happened, and a rest would miss that moment.
+        let gap_ms = match next.fault.trigger {
+            // The event of `next` has just happened, and a gap would miss that moment.
             Some(Trigger::Event(..)) => 0,
             _ => next.at_ms.saturating_sub(self.heal_ms).min(REST_MS),
         };
-        let gap = Duration::from_millis(gap);
+        let gap = Duration::from_millis(gap_ms);
         self.released
             .is_none_or(|released| released.elapsed() < gap)
     }
@@ -69,10 +69,11 @@ impl NodeReservations {
         planned: &ScheduledFault,
     ) -> Result<ReservationGuard<'_>, ReservedNode> {
         let mut reservations = lock(&self.0);
-        if let Some(reserved) = first_reserved(&reservations, planned, |node| nodes.contains(&node))
-        {
+        let is_wanted = |node| nodes.contains(&node);
+        if let Some(reserved) = first_reserved(&reservations, planned, is_wanted) {
             return Err(reserved);
         }
+
         let reservation = Reservation {
             fault: planned.id,
             heal_ms: planned.heal_ms(),
@@ -80,10 +81,9 @@ impl NodeReservations {
             is_triggered: planned.fault.trigger.is_some(),
         };
         reservations.extend(nodes.iter().map(|node| (*node, reservation)));
-        let fault = planned.id;
         Ok(ReservationGuard {
             reservations: self,
-            fault,
+            fault: planned.id,
         })
     }
 
@@ -133,10 +133,11 @@ fn first_reserved(
 impl Drop for ReservationGuard<'_> {
     fn drop(&mut self) {
         let mut reservations = lock(&self.reservations.0);
-        let owned = reservations
-            .values_mut()
-            .filter(|reservation| reservation.fault == self.fault);
-        owned.for_each(|reservation| reservation.released = Some(Instant::now()));
+        for reservation in reservations.values_mut() {
+            if reservation.fault == self.fault {
+                reservation.released = Some(Instant::now());
+            }
+        }
     }
 }
 

@@ -1,114 +1,97 @@
 //! Injection of packet faults. A fault is confirmed once each of its effects, such as delay or
 //! loss, has affected a packet.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::collections::BTreeSet;
 
 use super::Packets;
 use crate::{
     fault::{
-        PacketEffect, Scope, Targets,
-        injection::{Abort, FaultResult, Injection, Stimulus},
-        partition::injection::{failed_heal, nodes, senders},
+        PacketEffect,
+        injection::{
+            Active, FaultResult, Injection, Outcome, Pending,
+            stimulus::{self, StimulusSchedule},
+        },
+        network::{failed_heal, failed_install, nodes_on, senders},
     },
-    network::{Network, PacketFaultId, PacketSeed},
-    node::{Edge, Node},
+    network::{Network, PacketFaultId},
+    node::Edge,
     proof::{Confirmation, FaultEffect, Shaped},
     text::{counted, joined},
 };
 
-/// How long the reset stimulus lasts: long enough for each connection to carry data or an ACK.
-const RESET_DURATION: Duration = Duration::from_millis(100);
+pub(crate) fn inject(pending: Injection<'_, Pending>, fault: &Packets) -> FaultResult {
+    let context = pending.context;
+    let Packets { scope, shaping } = fault;
+    let edges = pending.targets.edges(scope)?;
+    let network = context.network()?;
 
-impl Injection<'_> {
-    pub(crate) fn shape(&mut self, _: &BTreeSet<Node>, fault: &Packets) -> FaultResult {
-        let Packets { scope, shaping } = fault;
-        let edges = &self.edges_of(scope)?;
-        let network = self.network()?;
-        let action = format!("apply {shaping} to {}", counted(edges.len(), "edge"));
-        self.injecting(
-            nodes(edges.iter().copied()),
-            edges.iter().copied().collect(),
-            &action,
-        );
-
-        let heal = |id| network.unshape(PacketFaultId(id)).map(drop);
-        let id = network.shape(edges, shaping, self.packet_seed());
-        let id = id.map_err(|error| self.failed_install("packet fault", &error, heal))?;
-        self.mark_active();
-        self.await_effects(network, id, edges);
-        self.await_healing();
-        let shaped = network.unshape(id).map_err(|error| failed_heal(&error))?;
-        let healed = !network.shapings().contains(&id);
-        if let Some(reason) = missing_effects(&shaped) {
-            return Ok((FaultEffect::NoEffect(reason), healed));
+    let action = format!("apply {shaping} to {}", counted(edges.len(), "edge"));
+    let nodes = nodes_on(edges.iter().copied());
+    let announced = pending.announce_with_edges(nodes, edges.iter().copied().collect(), &action);
+    let id = match network.shape(&edges, shaping, context.packet_seed()) {
+        Ok(id) => id,
+        Err(error) => {
+            let remove = |id| network.unshape(PacketFaultId(id)).map(drop);
+            return Err(failed_install(announced, "packet fault", &error, remove));
         }
-        let proof = Confirmation::Shaped(shaped);
-        self.installed(&proof);
-        Ok((FaultEffect::Installed(proof), healed))
-    }
+    };
 
-    /// Resolves `scope` to its edges, and skips the fault if there are none.
-    pub(crate) fn edges_of(&self, scope: &Scope) -> Result<BTreeSet<Edge>, Abort> {
-        let scope = match scope {
-            Scope::Around(targets) => &Scope::Around(Targets::Nodes(self.resolve(targets))),
-            between @ Scope::Between { .. } => between,
-        };
-        // The scope now lists its nodes, so it needs neither a leader nor a seed.
-        let edges = scope.edges(self.node_count(), None, 0);
-        if edges.is_empty() {
-            return Err(Abort::skipped("the fault matches no edge in this cluster"));
-        }
-        Ok(edges)
-    }
+    let mut active = announced.activate();
+    await_effects(&mut active, network, id, &edges);
 
-    /// Polls the packet counts and reports the fault as confirmed once every effect has hit a
-    /// packet.
-    fn await_effects(&mut self, network: &dyn Network, id: PacketFaultId, edges: &BTreeSet<Edge>) {
-        let senders = senders(edges);
-        while !self.is_over_unless_postponed(&senders) {
-            let shaped = network.shaped(id);
-            if let Ok(shaped) = &shaped
-                && missing_effects(shaped).is_none()
-            {
-                self.installed(&Confirmation::Shaped(shaped.clone()));
-                return;
-            }
-            // A partition may be dropping all the traffic that this fault could affect.
-            let is_idle = shaped
-                .as_ref()
-                .is_ok_and(|counts| counts.total().packets == 0);
-            if is_idle && !network.cuts().is_empty() {
-                self.postpone();
-            }
-            // A failed read of the counters is not fatal, because the final count decides.
-            self.wait_to_poll_after(network.look_interval());
-            let (Ok(shaped), Some(round)) = (shaped, self.next_stimulus()) else {
-                continue;
-            };
-            if shaped.missing().contains(&PacketEffect::Refuse) {
-                self.force_reconnects(network, edges);
-            } else if shaped.total().packets == 0 {
-                self.force_traffic(edges, round);
-            }
-        }
-    }
+    let mut healing = active.await_healing();
+    let shaped = network.unshape(id).map_err(|error| failed_heal(&error))?;
+    let healed = !network.shapings().contains(&id);
+    let effect = match missing_effects(&shaped) {
+        Some(reason) => FaultEffect::NoEffect(reason),
+        None => FaultEffect::Installed(Confirmation::Shaped(shaped)),
+    };
 
-    /// Resets the open connections on `edges`, which forces the nodes to reconnect.
-    fn force_reconnects(&mut self, network: &dyn Network, edges: &BTreeSet<Edge>) {
-        let reset = "reset 100%".parse().expect("the notation is valid");
-        let Ok(id) = network.shape(edges, &reset, self.packet_seed()) else {
+    // The last effect may have hit a packet after the last poll.
+    healing.confirm_if_installed(&effect);
+    Ok(Outcome { effect, healed })
+}
+
+/// Polls the packet counts until it is time to heal, and confirms the fault once every effect has
+/// hit a packet. Until then, applies stimuli.
+fn await_effects(
+    active: &mut Injection<'_, Active>,
+    network: &dyn Network,
+    id: PacketFaultId,
+    edges: &BTreeSet<Edge>,
+) {
+    let senders = senders(edges);
+    let mut stimuli = StimulusSchedule::new(active.context);
+    loop {
+        active.timer.postpone_if_down(&senders);
+        if active.timer.is_over() {
             return;
-        };
-        self.record_stimulus(Stimulus::ConnectionReset);
-        self.wait_to_poll_after(RESET_DURATION);
-        // If this fails, the injector retries and reports it at the end of the run.
-        let _ = network.unshape(id);
-    }
+        }
 
-    pub(crate) fn packet_seed(&self) -> PacketSeed {
-        let seed = self.driver.seed;
-        let fault = self.planned.id;
-        PacketSeed { seed, fault }
+        // A failed read of the counters is not fatal, because the final count decides.
+        let counts = network.shaped(id).ok();
+        if let Some(counts) = &counts
+            && missing_effects(counts).is_none()
+        {
+            active.confirm(&Confirmation::Shaped(counts.clone()));
+            return;
+        }
+
+        // A partition may be dropping all the traffic that this fault could affect.
+        let is_idle = counts.iter().any(|counts| counts.total().packets == 0);
+        if is_idle && !network.cuts().is_empty() {
+            active.timer.postpone();
+        }
+
+        active.context.wait_for(network.look_interval());
+        let round = stimuli.poll();
+        if let Some((counts, round)) = counts.zip(round) {
+            if counts.missing().contains(&PacketEffect::Refuse) {
+                stimulus::reset_connections(active, network, edges);
+            } else if is_idle {
+                stimulus::request_election(active, edges, round);
+            }
+        }
     }
 }
 

@@ -1,14 +1,16 @@
 //! The `crash-loop` fault. It is confirmed if at least two processes of a node were killed and a
 //! final one serves.
 
-use std::{collections::BTreeSet, time::Instant};
+use std::time::Instant;
 
 use super::{notation, on_available_nodes, some_or_leader, to_u8};
 use crate::{
     fault::generator::{DurationRule, Generator, StrengthStream},
-    fault::injection::{FaultResult, Injection, at_least_one_ended, each},
+    fault::injection::{
+        FaultContext, FaultResult, HealTimer, Injection, Pending, Restarter, at_least_one_ended,
+        each,
+    },
     fault::{ActionSpec, FaultKind, Targets},
-    node::Node,
     probe::{N1, Probe, probe_failure},
     process::{Lifecycle, ProcessError, State},
     proof::{Confirmation, CrashLooped},
@@ -40,76 +42,82 @@ pub(crate) const SOME: Generator = Generator {
     })
 };
 
-impl Injection<'_> {
-    pub(crate) fn crash_loop(&mut self, nodes: &BTreeSet<Node>, fault: &CrashLoop) -> FaultResult {
-        let processes = self.processes()?;
-        let action = format!("kill {} after each restart", spaced(nodes));
-        self.injecting_at(nodes, &action);
-        let (killed, mut failures) = at_least_one_ended(each(nodes, |node| processes.kill(node)))?;
-        self.mark_active();
-        let mut looped = Vec::new();
-        let first_kills = killed
-            .iter()
-            .map(|process| (process.node, process.pid))
-            .collect();
-        let loops = in_parallel(&first_kills, |(node, pid)| {
-            let mut pids = vec![pid];
-            let result = self.kill_again(processes, node, fault.kills, &mut pids);
-            (pids, result)
+pub(crate) fn inject(pending: Injection<'_, Pending>, fault: &CrashLoop) -> FaultResult {
+    let context = pending.context;
+    let nodes = &pending.targets.nodes;
+    let processes = context.processes()?;
+
+    let action = format!("kill {} after each restart", spaced(nodes));
+    let announced = pending.announce(nodes, &action);
+    let kills = each(nodes, |node| processes.kill(node));
+    let (killed, mut failures) = at_least_one_ended(kills)?;
+
+    // Each node loops on its own thread, because the nodes start at different speeds.
+    let mut active = announced.activate();
+    let first_kills = killed.iter().map(|process| (process.node, process.pid));
+    let loops = in_parallel(&first_kills.collect(), |(node, pid)| {
+        let mut record = CrashLooped {
+            node,
+            pids: vec![pid],
+            successor: None,
+        };
+        let result = kill_again(context, processes, &active.timer, fault.kills, &mut record);
+        (record, result)
+    });
+
+    let mut looped = Vec::new();
+    for (record, result) in loops.into_values() {
+        if let Err(error) = result {
+            failures.push_kill_error(&error);
+        }
+        looped.push(record);
+    }
+    let has_looped = looped.iter().any(|record| record.pids.len() > 1);
+    if has_looped {
+        active.confirm(&Confirmation::CrashLooped {
+            nodes: looped.clone(),
         });
-        for ((node, _), (pids, result)) in loops {
-            if let Err(error) = result {
-                failures.push_kill_error(&error);
-            }
-            looped.push(CrashLooped {
-                node,
-                pids,
-                successor: None,
-            });
-        }
-        let is_loop = looped.iter().any(|process| process.pids.len() > 1);
-        if is_loop {
-            self.installed(&Confirmation::CrashLooped {
-                nodes: looped.clone(),
-            });
-        }
-        self.healing();
-        self.restart_all(processes, &mut looped, &mut failures);
-        let otherwise = "no node restarted in time to be killed a second time";
-        Ok(failures.confirm_if(
-            is_loop,
-            Confirmation::CrashLooped { nodes: looped },
-            otherwise,
-        ))
     }
 
-    /// Repeatedly starts `node` and kills it once it serves, until `pids` holds `kills` killed
-    /// processes or it is time to heal. The second kill may be late, because many servers need
-    /// longer to restart than a fault lasts.
-    fn kill_again(
-        &self,
-        processes: &dyn Lifecycle,
-        node: Node,
-        kills: u16,
-        pids: &mut Vec<u32>,
-    ) -> Result<(), ProcessError> {
-        while pids.len() < usize::from(kills) && !self.is_over() {
-            let since = Instant::now();
-            let pid = processes.start(node)?;
-            while !self.driver.observer.serves_since(node, pid, since) {
-                let runs = matches!(processes.state(node), State::Running { .. });
-                let may_be_late = pids.len() == 1
-                    && since.elapsed() < self.driver.timeouts.serving
-                    && !self.driver.stop.is_requested();
-                if (self.is_over() && !may_be_late) || !runs {
-                    return Ok(());
-                }
-                self.wait_to_poll();
+    active.start_healing();
+    Restarter::new(context, processes).restart_all(&mut looped, &mut failures);
+
+    let proof = Confirmation::CrashLooped { nodes: looped };
+    let otherwise = "no node restarted in time to be killed a second time";
+    Ok(failures.confirm_if(has_looped, proof, otherwise))
+}
+
+/// Repeatedly starts the node of `record` and kills it once it serves, until `record` has `kills`
+/// processes or it is time to heal.
+fn kill_again(
+    context: FaultContext<'_>,
+    processes: &dyn Lifecycle,
+    timer: &HealTimer<'_>,
+    kills: u16,
+    record: &mut CrashLooped,
+) -> Result<(), ProcessError> {
+    let node = record.node;
+    while record.pids.len() < usize::from(kills) && !timer.is_over() {
+        let started = Instant::now();
+        let pid = processes.start(node)?;
+
+        while !context.driver.observer.serves_since(node, pid, started) {
+            let is_running = matches!(processes.state(node), State::Running { .. });
+            // Many servers need longer to restart than a fault lasts, so the second kill may come
+            // after the healing time.
+            let may_be_late = record.pids.len() == 1
+                && started.elapsed() < context.driver.timeouts.serving
+                && !context.is_stopping();
+            if (timer.is_over() && !may_be_late) || !is_running {
+                return Ok(());
             }
-            pids.push(processes.kill(node)?.pid);
+            context.wait_to_poll();
         }
-        Ok(())
+
+        let killed = processes.kill(node)?;
+        record.pids.push(killed.pid);
     }
+    Ok(())
 }
 
 pub(crate) const PROBE: Probe = Probe {

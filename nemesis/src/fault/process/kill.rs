@@ -1,13 +1,10 @@
 //! The `kill` fault. It is confirmed if the process was reaped and its replacement serves.
 
-use std::collections::BTreeSet;
-
 use super::{on_any_node, on_available_nodes};
 use crate::{
     fault::generator::Generator,
-    fault::injection::{FaultResult, Injection, at_least_one_ended, each},
+    fault::injection::{FaultResult, Injection, Pending, Restarter, at_least_one_ended, each},
     fault::{ActionSpec, FaultKind, Targets},
-    node::Node,
     probe::{N1, Probe},
     process::Lifecycle,
     proof::Confirmation,
@@ -22,21 +19,23 @@ pub(crate) const LEADER: Generator =
 
 pub(crate) const ALL: Generator = on_any_node(FaultKind::Kill, |_| ActionSpec::Kill(Targets::All));
 
-impl Injection<'_> {
-    pub(crate) fn kill(&mut self, nodes: &BTreeSet<Node>, _: &Targets) -> FaultResult {
-        let processes = self.processes()?;
-        let action = format!("kill {}", spaced(nodes));
-        self.injecting_at(nodes, &action);
-        let (mut killed, mut failures) =
-            at_least_one_ended(each(nodes, |node| processes.kill(node)))?;
-        self.mark_active();
-        self.installed(&Confirmation::Killed {
-            processes: killed.clone(),
-        });
-        self.await_healing();
-        self.restart_all(processes, &mut killed, &mut failures);
-        Ok(failures.confirm(Confirmation::Killed { processes: killed }))
-    }
+pub(crate) fn inject(pending: Injection<'_, Pending>, _: &Targets) -> FaultResult {
+    let context = pending.context;
+    let nodes = &pending.targets.nodes;
+    let processes = context.processes()?;
+
+    let announced = pending.announce(nodes, &format!("kill {}", spaced(nodes)));
+    let kills = each(nodes, |node| processes.kill(node));
+    let (mut killed, mut failures) = at_least_one_ended(kills)?;
+
+    let mut active = announced.activate();
+    active.confirm(&Confirmation::Killed {
+        processes: killed.clone(),
+    });
+
+    active.await_healing();
+    Restarter::new(context, processes).restart_all(&mut killed, &mut failures);
+    Ok(failures.confirm(Confirmation::Killed { processes: killed }))
 }
 
 pub(crate) const PROBE: Probe = Probe {

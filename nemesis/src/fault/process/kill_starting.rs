@@ -11,7 +11,10 @@ use rand::{RngExt, SeedableRng, rngs::ChaCha8Rng};
 use super::{notation, on_available_nodes, some_or_leader};
 use crate::{
     fault::generator::{Generator, StrengthStream},
-    fault::injection::{FaultResult, Injection, at_least_one_ended, each, each_in_parallel},
+    fault::injection::{
+        FaultContext, FaultResult, Injection, Pending, Restarter, at_least_one_ended, each,
+        each_in_parallel,
+    },
     fault::{ActionSpec, FaultKind, Targets},
     node::Node,
     probe::{N1, Probe, probe_failure},
@@ -46,84 +49,84 @@ pub(crate) const SOME: Generator = on_available_nodes(FaultKind::StartKill, |dra
     })
 });
 
-impl Injection<'_> {
-    pub(crate) fn kill_starting(
-        &mut self,
-        nodes: &BTreeSet<Node>,
-        fault: &StartKill,
-    ) -> FaultResult {
-        let processes = self.processes()?;
-        let action = format!("kill {}, then again during startup", spaced(nodes));
-        self.injecting_at(nodes, &action);
-        let (mut killed, mut failures) =
-            at_least_one_ended(each(nodes, |node| processes.kill(node)))?;
-        self.mark_active();
-        let hit: BTreeSet<Node> = killed.iter().map(|process| process.node).collect();
-        let (mut startup_kills, errors) =
-            each_in_parallel(&hit, |node| self.kill_one_starting(processes, node, fault));
-        errors
-            .iter()
-            .for_each(|error| failures.push_kill_error(error));
-        let was_hit = startup_kills.iter().any(|process| !process.was_up);
-        if was_hit {
-            self.installed(&Confirmation::StartKilled {
-                processes: startup_kills.clone(),
-            });
-        }
-        self.await_healing();
-        self.restart_all(processes, &mut killed, &mut failures);
-        for process in &mut startup_kills {
-            let initial_kill = killed
-                .iter()
-                .find(|initial_kill| initial_kill.node == process.node);
-            process.successor =
-                initial_kill.and_then(|initial_kill| initial_kill.successor.clone());
-        }
-        let otherwise = "startup finished before every attempt to kill the node";
-        Ok(failures.confirm_if(
-            was_hit,
-            Confirmation::StartKilled {
-                processes: startup_kills,
-            },
-            otherwise,
-        ))
+pub(crate) fn inject(pending: Injection<'_, Pending>, fault: &StartKill) -> FaultResult {
+    let context = pending.context;
+    let nodes = &pending.targets.nodes;
+    let processes = context.processes()?;
+
+    let action = format!("kill {}, then again during startup", spaced(nodes));
+    let announced = pending.announce(nodes, &action);
+    let kills = each(nodes, |node| processes.kill(node));
+    let (mut killed, mut failures) = at_least_one_ended(kills)?;
+
+    let mut active = announced.activate();
+    let down: BTreeSet<Node> = killed.iter().map(|process| process.node).collect();
+    let results = each_in_parallel(&down, |node| {
+        kill_during_startup(context, processes, node, fault.within)
+    });
+    for error in &results.errors {
+        failures.push_kill_error(error);
     }
 
-    /// Starts `node` and kills it after a random delay. If it had already finished starting,
-    /// retries with half the delay.
-    fn kill_one_starting(
-        &self,
-        processes: &dyn Lifecycle,
-        node: Node,
-        fault: &StartKill,
-    ) -> Result<StartKilled, ProcessError> {
-        let mut rng = ChaCha8Rng::seed_from_u64(self.seed_of(node));
-        let mut delay = fault.within.mul_f64(rng.random_range(0.0..=1.0));
-        let mut tries = 1;
-        loop {
-            let since = Instant::now();
-            let pid = processes.start(node)?;
-            let started = Instant::now();
-            thread::sleep(delay);
-            // Freeze the process, so that its startup cannot advance between the check and the
-            // kill.
-            let _ = processes.pause(node)?;
-            let killed_after = started.elapsed();
-            let serves = self.driver.observer.serves_since(node, pid, since);
-            let was_up = processes.listens(node)? || serves;
-            let killed = processes.kill(node)?;
-            if !was_up || tries == START_KILLS_MAX {
-                return Ok(StartKilled {
-                    node,
-                    pid: killed.pid,
-                    killed_after_us: micros(killed_after),
-                    was_up,
-                    successor: None,
-                });
-            }
-            tries += 1;
-            delay /= 2;
+    let mut startup_kills = results.done;
+    let was_hit = startup_kills.iter().any(|process| !process.was_up);
+    if was_hit {
+        active.confirm(&Confirmation::StartKilled {
+            processes: startup_kills.clone(),
+        });
+    }
+
+    // A node whose second kill failed must be restarted too, so this uses the first kills.
+    active.await_healing();
+    Restarter::new(context, processes).restart_all(&mut killed, &mut failures);
+    for process in &mut startup_kills {
+        let first_kill = killed.iter().find(|first| first.node == process.node);
+        process.successor = first_kill.and_then(|first| first.successor.clone());
+    }
+
+    let proof = Confirmation::StartKilled {
+        processes: startup_kills,
+    };
+    let otherwise = "startup finished before every attempt to kill the node";
+    Ok(failures.confirm_if(was_hit, proof, otherwise))
+}
+
+/// Starts `node` and kills it after a random delay of at most `delay_max`. If it had already
+/// finished starting, retries with half the delay.
+fn kill_during_startup(
+    context: FaultContext<'_>,
+    processes: &dyn Lifecycle,
+    node: Node,
+    delay_max: Duration,
+) -> Result<StartKilled, ProcessError> {
+    let mut rng = ChaCha8Rng::seed_from_u64(context.seed_of(node));
+    let mut delay = delay_max.mul_f64(rng.random_range(0.0..=1.0));
+    let mut attempt = 1;
+    loop {
+        let before_start = Instant::now();
+        let pid = processes.start(node)?;
+        let started = Instant::now();
+        thread::sleep(delay);
+
+        // Freeze the process, so that its startup cannot advance between the check and the kill.
+        let _ = processes.pause(node)?;
+        let killed_after = started.elapsed();
+        let observer = context.driver.observer;
+        let serves = observer.serves_since(node, pid, before_start);
+        let was_up = processes.listens(node)? || serves;
+        let killed = processes.kill(node)?;
+
+        if !was_up || attempt == START_KILLS_MAX {
+            return Ok(StartKilled {
+                node,
+                pid: killed.pid,
+                killed_after_us: micros(killed_after),
+                was_up,
+                successor: None,
+            });
         }
+        attempt += 1;
+        delay /= 2;
     }
 }
 

@@ -1,15 +1,21 @@
 //! The `memory` fault. It is confirmed if a process reached its memory limit.
+//!
+//! Few programs still work after a failed allocation. Healing therefore replaces every process that
+//! had one, whether it exited, reported the failure or hung.
 
 use std::{collections::BTreeSet, time::Instant};
 
 use super::{notation, on_available_nodes, some_or_leader, to_u8};
 use crate::{
     fault::generator::{Generator, StrengthStream},
-    fault::injection::{FaultResult, Injection, LATE_EXIT, STARTS_MAX, at_least_one, each},
+    fault::injection::{
+        Active, Failures, FaultContext, FaultResult, Hits, Injection, LATE_EXIT, Pending,
+        Restarter, STARTS_MAX, at_least_one, each,
+        stimulus::{self, StimulusSchedule},
+    },
     fault::{ActionSpec, FaultKind, Targets},
-    node::Node,
     probe::{N1, Probe, probe_failure},
-    process::{Lifecycle, State},
+    process::{Lifecycle, ProcessError, State},
     proof::{Confirmation, FaultEffect, Starved},
     text::spaced,
 };
@@ -42,160 +48,197 @@ pub(crate) const SOME: Generator = on_available_nodes(FaultKind::Memory, |draw| 
     })
 });
 
-impl Injection<'_> {
-    pub(crate) fn limit_memory(
-        &mut self,
-        nodes: &BTreeSet<Node>,
-        fault: &MemoryLimit,
-    ) -> FaultResult {
-        let headroom = u64::from(fault.room_mb) << 20;
-        let processes = self.processes()?;
-        let action = format!(
-            "limit {} to {} MiB of additional memory",
-            spaced(nodes),
-            headroom >> 20
-        );
-        self.injecting_at(nodes, &action);
-        let (mut limited, mut failures) =
-            at_least_one(each(nodes, |node| processes.limit_memory(node, headroom)))?;
-        self.mark_active();
-        for process in &limited {
-            self.record_hit(process.node, process.pid);
+pub(crate) fn inject(pending: Injection<'_, Pending>, fault: &MemoryLimit) -> FaultResult {
+    let context = pending.context;
+    let nodes = &pending.targets.nodes;
+    let processes = context.processes()?;
+
+    let room_mb = fault.room_mb;
+    let action = format!(
+        "limit {} to {room_mb} MiB of additional memory",
+        spaced(nodes)
+    );
+    let announced = pending.announce(nodes, &action);
+    let headroom = u64::from(room_mb) << 20;
+    let limits = each(nodes, |node| processes.limit_memory(node, headroom));
+    let (mut limited, mut failures) = at_least_one(limits)?;
+
+    let limiter = Limiter { context, processes };
+    let mut active = announced.activate();
+    limiter.watch(&mut active, &mut limited);
+
+    let mut healing = active.start_healing();
+    limiter.heal(&mut limited, healing.hits(), &mut failures);
+
+    let was_hit = limited.iter().any(Starved::reached_limit);
+    let proof = Confirmation::Starved { processes: limited };
+    if was_hit {
+        healing.confirm(&proof);
+    } else if !failures.is_empty() {
+        return Ok(failures.conclude(FaultEffect::Indeterminate(failures.to_string())));
+    }
+    Ok(failures.confirm_if(was_hit, proof, "no process reached its memory limit"))
+}
+
+/// Watches and heals processes that have a memory limit.
+struct Limiter<'a> {
+    context: FaultContext<'a>,
+    processes: &'a dyn Lifecycle,
+}
+
+impl Limiter<'_> {
+    /// Samples the `limited` processes until it is time to heal, and confirms the fault once one of
+    /// them reaches its limit.
+    fn watch(&self, active: &mut Injection<'_, Active>, limited: &mut [Starved]) {
+        for process in limited.iter() {
+            active.hits().record(process.node, process.pid);
         }
-        while !self.is_over() {
-            for process in &mut limited {
-                self.sample(processes, process);
+
+        let mut stimuli = StimulusSchedule::new(self.context);
+        while !active.timer.is_over() {
+            for process in limited.iter_mut() {
+                self.sample(process, active.hits());
             }
-            if !self.is_installed && limited.iter().any(Starved::reached_limit) {
-                self.installed(&Confirmation::Starved {
-                    processes: limited.clone(),
-                });
+
+            if !active.is_confirmed() {
+                if limited.iter().any(Starved::reached_limit) {
+                    active.confirm(&Confirmation::Starved {
+                        processes: limited.to_vec(),
+                    });
+                } else if let Some(0..RESTART_ROUNDS) = stimuli.poll() {
+                    for process in limited.iter_mut() {
+                        self.restart_under_limit(active, process);
+                    }
+                }
             }
-            if !self.is_installed
-                && self
-                    .next_stimulus()
-                    .is_some_and(|round| round < RESTART_ROUNDS)
-            {
-                self.restart_under_limit(processes, &mut limited);
-            }
-            self.wait_to_poll();
+            self.context.wait_to_poll();
         }
-        self.healing();
-        for process in &mut limited {
-            if let Some(error) = self.lift_limit(processes, process) {
+    }
+
+    /// Restarts `process` if it has little headroom, and applies the same limit to its replacement.
+    /// Startup may need more memory than steady operation.
+    fn restart_under_limit(&self, active: &mut Injection<'_, Active>, process: &mut Starved) {
+        if process.headroom() > STARTUP_HEADROOM_MAX {
+            return;
+        }
+
+        let node = process.node;
+        for _ in 0..STARTS_MAX {
+            let restarted = stimulus::restart(active, &BTreeSet::from([node]));
+            if restarted.is_empty() {
+                return;
+            }
+
+            let usage = self.processes.memory(node).unwrap_or(0);
+            let headroom = process.limit.saturating_sub(usage);
+            let Ok(replacement) = self.processes.limit_memory(node, headroom) else {
+                return;
+            };
+            active.hits().record(node, replacement.pid);
+
+            // The replacement may have outgrown the old limit before it was applied. If so, retry.
+            if replacement.limit <= process.limit {
+                *process = replacement;
+                return;
+            }
+        }
+    }
+
+    /// Lifts the limits, and replaces the processes that ran out of memory.
+    fn heal(&self, limited: &mut [Starved], hits: &Hits, failures: &mut Failures) {
+        for process in limited.iter_mut() {
+            if let Err(error) = self.lift_limit(process, hits) {
                 failures.push_unhealed(error);
             }
-            self.sample_hang(processes, process);
+            self.detect_hang(process, hits);
         }
-        // Few programs still work after a failed allocation. Kill them, as the OOM killer would.
-        for process in limited.iter().filter(|process| process.ended.is_some()) {
-            if processes.state(process.node) == (State::Running { pid: process.pid })
-                && let Err(error) = processes.kill(process.node)
-                // One that was still writing its crash report may have exited first.
-                && !matches!(processes.state(process.node), State::Died(_))
-            {
+
+        for process in limited.iter().filter(|process| process.ran_out()) {
+            if let Err(error) = self.kill_if_running(process) {
                 failures.push_kill_error(&error);
             }
         }
-        let down = limited.iter_mut().filter(|process| process.ended.is_some());
-        self.restart_all(processes, down, &mut failures);
-        let was_hit = limited.iter().any(Starved::reached_limit);
-        let proof = Confirmation::Starved { processes: limited };
-        if was_hit {
-            self.installed(&proof);
-        } else if !failures.is_empty() {
-            return Ok(failures.conclude(FaultEffect::Indeterminate(failures.to_string())));
-        }
-        let otherwise = "no process reached its memory limit";
-        Ok(failures.confirm_if(was_hit, proof, otherwise))
+
+        let down = limited.iter_mut().filter(|process| process.ran_out());
+        self.restarter().restart_all(down, failures);
     }
 
-    /// Takes a last sample and lifts the memory limit. Returns the error if a running process is
-    /// still limited.
-    fn lift_limit(&self, processes: &dyn Lifecycle, process: &mut Starved) -> Option<String> {
-        self.sample(processes, process);
-        let lifted = processes.allow_memory(process.node);
+    /// Takes a last sample and lifts the limit. Fails if a running process is still limited.
+    fn lift_limit(&self, process: &mut Starved, hits: &Hits) -> Result<(), ProcessError> {
+        self.sample(process, hits);
+        let lifted = self.processes.allow_memory(process.node);
+        let is_up = matches!(self.processes.state(process.node), State::Running { .. });
+
+        // An allocation that failed earlier may make the process exit only now. Its usage from now
+        // on is not evidence.
+        if process.has_grown_under_limit() {
+            self.restarter().await_exit(process.node, LATE_EXIT);
+        }
+        self.detect_exit(process, hits);
+
         // A process that has exited has no limit left to lift.
-        let is_up = matches!(processes.state(process.node), State::Running { .. });
-        // An allocation that failed earlier may make the process exit only now.
-        if process.most > process.had {
-            self.exits_within(processes, process.node, LATE_EXIT);
+        if is_up { lifted } else { Ok(()) }
+    }
+
+    /// Kills `process`, as the OOM killer would, unless it has already exited.
+    fn kill_if_running(&self, process: &Starved) -> Result<(), ProcessError> {
+        if !self.is_running(process) {
+            return Ok(());
         }
-        // Check only for an exit: usage after the limit was lifted is not evidence.
-        self.sample_exit(processes, process);
-        match lifted {
-            Err(error) if is_up => Some(error.to_string()),
-            _ => None,
+        match self.processes.kill(process.node) {
+            Ok(_) => Ok(()),
+            // A process that was still writing its crash report may have exited first.
+            Err(_) if matches!(self.processes.state(process.node), State::Died(_)) => Ok(()),
+            Err(error) => Err(error),
         }
     }
 
-    /// Records the node's memory usage, and any exit of its processes for lack of memory.
-    fn sample(&self, processes: &dyn Lifecycle, process: &mut Starved) {
-        self.sample_exit(processes, process);
-        // A process with a different pid is a replacement, which has no limit.
-        if processes.state(process.node) == (State::Running { pid: process.pid }) {
-            if let Ok(bytes) = processes.memory(process.node) {
-                process.most = process.most.max(bytes);
-            }
-            if process.ended.is_none() {
-                process.ended = processes.refused_memory(process.node);
-            }
-        }
-    }
-
-    /// Notes if a process that reached its limit does not respond once that is lifted. A failed
-    /// allocation can hang a program before it has printed anything.
-    fn sample_hang(&self, processes: &dyn Lifecycle, process: &mut Starved) {
-        let (node, pid) = (process.node, process.pid);
-        let is_running = || processes.state(node) == State::Running { pid };
-        if process.ended.is_some() || !process.reached_limit() || !is_running() {
+    /// Records the peak memory usage of `process`, and whether it has run out of memory.
+    fn sample(&self, process: &mut Starved, hits: &Hits) {
+        self.detect_exit(process, hits);
+        if !self.is_running(process) {
             return;
         }
-        if self
-            .await_serving(processes, node, pid, Instant::now())
-            .is_err()
-            && is_running()
-        {
-            process.ended = Some("stopped responding".to_owned());
+
+        if let Ok(bytes) = self.processes.memory(process.node) {
+            process.most = process.most.max(bytes);
         }
-        self.sample_exit(processes, process);
+        if !process.ran_out() {
+            process.ended = self.processes.refused_memory(process.node);
+        }
     }
 
-    fn sample_exit(&self, processes: &dyn Lifecycle, process: &mut Starved) {
-        if let State::Died(exit) = processes.state(process.node)
-            && self.explains(&exit)
+    /// Records an exit of `process` that the limit explains.
+    fn detect_exit(&self, process: &mut Starved, hits: &Hits) {
+        if let State::Died(exit) = self.processes.state(process.node)
+            && hits.explains(self.context, &exit)
         {
             process.ended = Some(exit.status);
         }
     }
 
-    /// Restarts the nodes that have little headroom and applies the same limit again, because
-    /// startup may need more memory than steady operation.
-    fn restart_under_limit(&mut self, processes: &dyn Lifecycle, limited: &mut [Starved]) {
-        let is_tight = |process: &&mut Starved| {
-            process.limit.saturating_sub(process.had) <= STARTUP_HEADROOM_MAX
-        };
-        for process in limited.iter_mut().filter(is_tight) {
-            // Retry if the new process outgrew the old limit before it could be applied.
-            for _ in 0..STARTS_MAX {
-                if self
-                    .force_restart(&BTreeSet::from([process.node]))
-                    .is_empty()
-                {
-                    break;
-                }
-                let had = processes.memory(process.node).unwrap_or(0);
-                let headroom = process.limit.saturating_sub(had);
-                let Ok(replacement) = processes.limit_memory(process.node, headroom) else {
-                    break;
-                };
-                self.record_hit(process.node, replacement.pid);
-                if replacement.limit <= process.limit {
-                    *process = replacement;
-                    break;
-                }
-            }
+    /// Records if `process` reached its limit, and does not respond now that it is lifted. A failed
+    /// allocation can hang a program before it has printed anything.
+    fn detect_hang(&self, process: &mut Starved, hits: &Hits) {
+        if process.ran_out() || !process.reached_limit() || !self.is_running(process) {
+            return;
         }
+
+        let restarter = self.restarter();
+        let response = restarter.await_serving(process.node, process.pid, Instant::now());
+        if response.is_err() && self.is_running(process) {
+            process.ended = Some("stopped responding".to_owned());
+        }
+        self.detect_exit(process, hits);
+    }
+
+    /// Returns true if `process` itself is running. A replacement has another pid, and no limit.
+    fn is_running(&self, process: &Starved) -> bool {
+        self.processes.state(process.node) == State::Running { pid: process.pid }
+    }
+
+    fn restarter(&self) -> Restarter<'_> {
+        Restarter::new(self.context, self.processes)
     }
 }
 

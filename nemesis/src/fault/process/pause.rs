@@ -1,11 +1,9 @@
 //! The `pause` fault. It is confirmed once all threads of the node are in state `T` (stopped).
 
-use std::collections::BTreeSet;
-
 use super::{on_any_node, on_available_nodes};
 use crate::{
     fault::generator::Generator,
-    fault::injection::{Abort, Failures, FaultResult, Injection, each},
+    fault::injection::{Abort, Failures, FaultResult, Injection, NodeResults, Pending, each},
     fault::{ActionSpec, FaultKind, Targets},
     node::Node,
     probe::{N1, Probe},
@@ -23,38 +21,41 @@ pub(crate) const LEADER: Generator =
 pub(crate) const ALL: Generator =
     on_any_node(FaultKind::Pause, |_| ActionSpec::Pause(Targets::All));
 
-impl Injection<'_> {
-    pub(crate) fn pause(&mut self, nodes: &BTreeSet<Node>, _: &Targets) -> FaultResult {
-        let processes = self.processes()?;
-        let action = format!("pause {}", spaced(nodes));
-        self.injecting_at(nodes, &action);
-        let (paused, errors) = each(nodes, |node| processes.pause(node));
-        self.mark_active();
-        let proof = (!paused.is_empty()).then_some(Confirmation::Paused { processes: paused });
-        if let Some(proof) = &proof {
-            self.installed(proof);
-            self.await_healing();
-        }
-        // Resume by current state, which includes a node that stopped but was not confirmed in
-        // time. A node that was already paused rejected the request, and stays paused.
-        let refused = |node: &Node| errors.iter().any(|error| is_rejection(error, *node));
-        let to_resume = nodes.iter().copied().filter(|node| !refused(node));
-        let to_resume: BTreeSet<Node> = to_resume
-            .filter(|node| matches!(processes.state(*node), State::Paused { .. }))
-            .collect();
-        let (_, stuck) = each(&to_resume, |node| processes.resume(node));
-        let proof = proof.ok_or_else(|| Abort::nothing_done(&errors))?;
-        let mut failures = Failures::of(&errors);
-        for error in stuck {
-            failures.push_unhealed(error);
-        }
-        Ok(failures.confirm(proof))
+pub(crate) fn inject(pending: Injection<'_, Pending>, _: &Targets) -> FaultResult {
+    let nodes = &pending.targets.nodes;
+    let processes = pending.context.processes()?;
+
+    let announced = pending.announce(nodes, &format!("pause {}", spaced(nodes)));
+    let NodeResults { done, errors } = each(nodes, |node| processes.pause(node));
+
+    let mut active = announced.activate();
+    let has_paused = !done.is_empty();
+    let proof = Confirmation::Paused { processes: done };
+    if has_paused {
+        active.confirm(&proof);
+        active.await_healing();
     }
+
+    // Resume by current state, which includes a node that stopped but was not confirmed in time. A
+    // node that was already paused rejected the request, and stays paused.
+    let mut to_resume = nodes.clone();
+    to_resume.retain(|node| !errors.iter().any(|error| is_rejection(error, *node)));
+    to_resume.retain(|node| matches!(processes.state(*node), State::Paused { .. }));
+    let resumed = each(&to_resume, |node| processes.resume(node));
+
+    if !has_paused {
+        return Err(Abort::nothing_done(&errors));
+    }
+    let mut failures = Failures::of(&errors);
+    for error in resumed.errors {
+        failures.push_unhealed(error);
+    }
+    Ok(failures.confirm(proof))
 }
 
-/// Returns true if `error` shows that node `which` was in the wrong state and was left untouched.
-fn is_rejection(error: &ProcessError, which: Node) -> bool {
-    matches!(error, ProcessError::State { node, .. } if *node == which)
+/// Returns true if `error` shows that `target` was in the wrong state and was left untouched.
+fn is_rejection(error: &ProcessError, target: Node) -> bool {
+    matches!(error, ProcessError::State { node, .. } if *node == target)
 }
 
 pub(crate) const PROBE: Probe = Probe {

@@ -6,9 +6,8 @@ use std::collections::BTreeSet;
 use super::{notation, on_available_nodes, some_or_leader, to_u8};
 use crate::{
     fault::generator::{Generator, StrengthStream},
-    fault::injection::{FaultResult, Injection, at_least_one, each},
+    fault::injection::{FaultResult, Injection, Pending, at_least_one, each},
     fault::{ActionSpec, FaultKind, Targets},
-    node::Node,
     probe::{N1, Probe},
     process::Lifecycle,
     proof::{Confirmation, Slowed},
@@ -36,42 +35,48 @@ pub(crate) const SOME: Generator = on_available_nodes(FaultKind::SlowCpu, |draw|
     })
 });
 
-impl Injection<'_> {
-    pub(crate) fn slow_cpu(&mut self, nodes: &BTreeSet<Node>, fault: &SlowCpu) -> FaultResult {
-        let percent = fault.percent;
-        let processes = self.processes()?;
-        let action = format!("throttle {} to {percent}% CPU", spaced(nodes));
-        self.injecting_at(nodes, &action);
-        let (slowed, mut failures) = at_least_one(each(nodes, |node| {
-            processes.slow(node, percent).map(|_| node)
-        }))?;
-        self.mark_active();
-        while !self.is_over() && !self.is_installed {
-            let so_far = slowed.iter().filter_map(|node| processes.slowed(*node));
-            let so_far: Vec<Slowed> = so_far.collect();
-            if so_far.iter().any(|process| process.stops > 0) {
-                self.installed(&Confirmation::Slowed { processes: so_far });
-            } else {
-                self.wait_to_poll();
-            }
+pub(crate) fn inject(pending: Injection<'_, Pending>, fault: &SlowCpu) -> FaultResult {
+    let context = pending.context;
+    let nodes = &pending.targets.nodes;
+    let processes = context.processes()?;
+
+    let percent = fault.percent;
+    let action = format!("throttle {} to {percent}% CPU", spaced(nodes));
+    let announced = pending.announce(nodes, &action);
+    let throttles = each(nodes, |node| processes.slow(node, percent).map(|_| node));
+    let (throttled, mut failures) = at_least_one(throttles)?;
+
+    let mut active = announced.activate();
+    while !active.timer.is_over() && !active.is_confirmed() {
+        let so_far = throttled.iter().filter_map(|node| processes.slowed(*node));
+        let so_far: Vec<Slowed> = so_far.collect();
+        if was_any_stopped(&so_far) {
+            active.confirm(&Confirmation::Slowed { processes: so_far });
+        } else {
+            context.wait_to_poll();
         }
-        self.await_healing();
-        let slowed: BTreeSet<Node> = slowed.into_iter().collect();
-        let (processes, stuck) = each(&slowed, |node| processes.hasten(node));
-        for error in stuck {
-            failures.push_unhealed(error);
-        }
-        let was_hit = processes.iter().any(|process| process.stops > 0);
-        let proof = Confirmation::Slowed { processes };
-        if was_hit {
-            self.installed(&proof);
-        }
-        Ok(failures.confirm_if(
-            was_hit,
-            proof,
-            "no process was observed in the stopped state",
-        ))
     }
+
+    let mut healing = active.await_healing();
+    let throttled = BTreeSet::from_iter(throttled);
+    let unthrottled = each(&throttled, |node| processes.hasten(node));
+    for error in unthrottled.errors {
+        failures.push_unhealed(error);
+    }
+
+    let was_hit = was_any_stopped(&unthrottled.done);
+    let proof = Confirmation::Slowed {
+        processes: unthrottled.done,
+    };
+    if was_hit {
+        healing.confirm(&proof);
+    }
+    let otherwise = "no process was observed in the stopped state";
+    Ok(failures.confirm_if(was_hit, proof, otherwise))
+}
+
+fn was_any_stopped(processes: &[Slowed]) -> bool {
+    processes.iter().any(|process| process.stops > 0)
 }
 
 pub(crate) const PROBE: Probe = Probe {

@@ -1,0 +1,63 @@
+//! Delays a fault until one of its nodes reports a protocol event.
+//!
+//! The event is recorded, and its `write` does not return until the fault is active. The thread
+//! that took the step can therefore do nothing in between.
+
+use std::collections::BTreeSet;
+
+use super::Waited;
+use crate::{
+    event_kind::EventKind,
+    fault::injection::{
+        context::{CANNOT_HOLD_EVENT, FaultContext, POLL_INTERVAL},
+        origin::Origin,
+        outcome::{Abort, Outcome},
+        timer::HealTimer,
+    },
+    node::Node,
+    proof::Cause,
+    trigger::protocol::{ArmedTrap, ProtocolTraps},
+};
+
+/// A trap for one protocol event. Dropping it removes the trap.
+pub(crate) struct ProtocolWait<'a> {
+    traps: &'a ProtocolTraps,
+    fault_id: u32,
+    kind: EventKind,
+    _armed: ArmedTrap<'a>,
+}
+
+impl<'a> ProtocolWait<'a> {
+    /// Arms a trap for the `nth` event of `kind` on one of the `watched` nodes.
+    pub(super) fn arm(
+        context: FaultContext<'a>,
+        watched: &BTreeSet<Node>,
+        kind: EventKind,
+        nth: u32,
+    ) -> Result<Self, Abort> {
+        let traps = context.protocol_traps()?;
+        let armed = traps.arm(context.id(), kind, nth, watched);
+        Ok(Self {
+            traps,
+            fault_id: context.id(),
+            kind,
+            _armed: armed.ok_or_else(|| Abort::skipped(CANNOT_HOLD_EVENT))?,
+        })
+    }
+
+    pub(super) fn wait(&self, timer: &HealTimer<'_>, origin: &mut Origin) -> Waited {
+        while !timer.is_over() {
+            if let Some(event) = self.traps.await_held(self.fault_id, POLL_INTERVAL) {
+                origin.record_cause(Cause::Reported {
+                    node: event.node,
+                    event: self.kind,
+                    line: event.line,
+                });
+                return Waited::Held(event.node);
+            }
+        }
+
+        let reason = format!("the event `{}` was not reported", self.kind);
+        Waited::Missed(Outcome::no_effect(reason))
+    }
+}
