@@ -46,12 +46,21 @@ pub(crate) struct Course<'a> {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Rank {
     validity: Reverse<Validity>,
-    /// False only for a wrong step before which no client saw an anomaly.
+    /// False only for a violated invariant that precedes every anomaly that a client saw.
     follows_first_step: bool,
     /// Whether another axis decides the exit code.
     is_secondary: bool,
-    /// A crash explains a failure to recover, and an unseen message may only be late.
+    /// Whether it is a failure to recover, which a crash can explain, or an unseen message, which
+    /// may only be late.
     is_weak: bool,
+}
+
+/// A group, and the values that decide its position in a report.
+struct RankedGroup {
+    rank: Rank,
+    /// Whether an earlier group of the same rank has the same kind of anomaly.
+    repeats_kind: bool,
+    group: Group,
 }
 
 /// Returns the groups of the anomalies of `verdict`, given their `diagnoses`, in reporting order.
@@ -66,12 +75,12 @@ pub(crate) fn groups(
 ) -> Vec<Group> {
     let damage = damage::by_object(diagnoses, witnesses, course);
     let first_noticed = first_noticed_by_a_client(&damage);
-    let unprovoked = kinds_before_every_fault(&damage, course);
+    let kinds_without_fault = kinds_before_every_fault(&damage, course);
     let knows_responders = verdict.knows_responders();
 
     let mut ranked = Vec::from_iter(damage.iter().map(|damage| {
         let mut incident = incident(damage, witnesses, course, knows_responders);
-        if !unprovoked.contains(damage.kind) {
+        if !kinds_without_fault.contains(damage.kind) {
             incident.cause = evidence::cause(damage, &incident, course, knows_responders);
         }
         (rank(damage, verdict, first_noticed), incident)
@@ -80,12 +89,16 @@ pub(crate) fn groups(
 
     let mut seen_kinds = BTreeSet::new();
     let mut groups = Vec::new();
-    for (rank, group) in alike(ranked) {
-        let is_repeated = !seen_kinds.insert((rank, group.anomaly_kind()));
-        groups.push(((rank, is_repeated), group));
+    for (rank, group) in group_alike(ranked) {
+        let is_new_kind = seen_kinds.insert((rank, group.anomaly_kind()));
+        groups.push(RankedGroup {
+            rank,
+            repeats_kind: !is_new_kind,
+            group,
+        });
     }
-    groups.sort_by_key(|(order, _)| *order);
-    groups.into_iter().map(|(_, group)| group).collect()
+    groups.sort_by_key(|ranked| (ranked.rank, ranked.repeats_kind));
+    groups.into_iter().map(|ranked| ranked.group).collect()
 }
 
 /// Returns the facts about `damage`, without a cause.
@@ -139,7 +152,7 @@ fn rank(damage: &Damage<'_>, verdict: &Verdict, first_noticed: Option<Time>) -> 
 }
 
 /// Groups the `ranked` incidents, and keeps their order.
-fn alike(ranked: Vec<(Rank, Incident)>) -> Vec<(Rank, Group)> {
+fn group_alike(ranked: Vec<(Rank, Incident)>) -> Vec<(Rank, Group)> {
     let mut positions = BTreeMap::new();
     let mut lists: Vec<(Rank, Vec<Incident>)> = Vec::new();
     for (rank, incident) in ranked {
@@ -164,7 +177,7 @@ fn alike(ranked: Vec<(Rank, Incident)>) -> Vec<(Rank, Group)> {
     lists.into_iter().filter_map(group).collect()
 }
 
-/// Returns the kinds that occurred before the first fault, and so need none.
+/// Returns the kinds that occurred before the first fault, so that no fault is their cause.
 fn kinds_before_every_fault<'a>(
     damage: &[Damage<'a>],
     course: &Course<'_>,

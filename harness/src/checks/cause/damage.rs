@@ -7,7 +7,9 @@ use super::scene::Scene;
 use super::witnesses::{Witness, Witnesses};
 use crate::checks::diagnosis::{Diagnosis, Subject, can_explain};
 use crate::finding::anomaly_kind::AnomalyKind;
+use crate::finding::axis::Axis;
 use ordeal_checker::finding::Validity;
+use ordeal_checker::history::Time;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The time within which two missing writes are taken to be part of one rollback, in nanoseconds.
@@ -29,10 +31,21 @@ pub(super) struct Damage<'a> {
 type Object<'a> = (Option<&'a str>, String);
 
 /// A violation in the history.
-struct Sign<'a> {
+struct Violation<'a> {
     diagnosis: &'a Diagnosis<'a>,
     scene: Scene<'a>,
     objects: BTreeSet<Object<'a>>,
+}
+
+/// The order of violations. The least one of each object becomes its example.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Precedence {
+    noticed: Time,
+    /// Of anomalies that the same result shows, a loss or a duplicate is the most specific.
+    is_indirect: bool,
+    /// Otherwise the check of consistency is, because it considers every operation.
+    axis: Axis,
+    time: Time,
 }
 
 /// Returns true if `diagnosis` is a violation that clients saw.
@@ -47,10 +60,10 @@ pub(super) fn by_object<'a>(
     course: &Course<'_>,
 ) -> Vec<Damage<'a>> {
     let mut all = Vec::new();
-    let mut signs = Vec::new();
+    let mut violations = Vec::new();
     for diagnosis in diagnoses {
         match Scene::of(diagnosis, witnesses, course) {
-            Some(scene) if has_object(diagnosis) => signs.push(Sign {
+            Some(scene) if has_object(diagnosis) => violations.push(Violation {
                 diagnosis,
                 scene,
                 objects: objects(diagnosis, witnesses),
@@ -65,35 +78,48 @@ pub(super) fn by_object<'a>(
         }
     }
 
-    // Of anomalies that the same result shows, a loss or a duplicate says the most. Otherwise the
-    // check of consistency does, because it considers every operation.
-    signs.sort_by_key(|sign| {
-        let Scene { window, time, .. } = sign.scene;
-        (window.to, !is_root(sign), sign.diagnosis.axis, time)
-    });
-    let roots = Vec::from_iter(signs.iter().filter(|sign| is_root(sign)));
+    // The first violation of each object begins its damage, and the later ones are consequences.
+    violations.sort_by_key(precedence);
+    let mut roots = Vec::from_iter(&violations);
+    roots.retain(|violation| is_loss_or_duplicate(violation));
 
+    // For each damaged object, the position of its damage in `all`.
     let mut damaged: BTreeMap<&Object<'_>, usize> = BTreeMap::new();
-    for sign in &signs {
-        match sign.objects.iter().find_map(|object| damaged.get(object)) {
+    for violation in &violations {
+        let objects = &violation.objects;
+        match objects.iter().find_map(|object| damaged.get(object)) {
             Some(&position) => all[position].consequences += 1,
             None => {
-                damaged.extend(sign.objects.iter().map(|object| (object, all.len())));
-                all.push(beginning_with(sign, &roots, witnesses));
+                damaged.extend(objects.iter().map(|object| (object, all.len())));
+                all.push(beginning_with(violation, &roots, witnesses));
             }
         }
     }
     all
 }
 
-fn is_root(sign: &Sign<'_>) -> bool {
-    let kind = &sign.diagnosis.kind;
+fn precedence(violation: &Violation<'_>) -> Precedence {
+    Precedence {
+        noticed: violation.scene.window.to,
+        is_indirect: !is_loss_or_duplicate(violation),
+        axis: violation.diagnosis.axis,
+        time: violation.scene.time,
+    }
+}
+
+/// Returns true if `violation` can be the root cause of other violations.
+fn is_loss_or_duplicate(violation: &Violation<'_>) -> bool {
+    let kind = &violation.diagnosis.kind;
     kind.is_loss() || *kind == AnomalyKind::DuplicatedWrite
 }
 
 /// Returns the damage whose first illegal result is `first`. If one of the lost or duplicated
 /// writes in `roots` explains that result, the damage has the kind of that write.
-fn beginning_with<'a>(first: &Sign<'a>, roots: &[&Sign<'a>], witnesses: &Witnesses) -> Damage<'a> {
+fn beginning_with<'a>(
+    first: &Violation<'a>,
+    roots: &[&Violation<'a>],
+    witnesses: &Witnesses,
+) -> Damage<'a> {
     let mut damage = Damage {
         kind: &first.diagnosis.kind,
         example: first.diagnosis,
@@ -116,43 +142,44 @@ fn beginning_with<'a>(first: &Sign<'a>, roots: &[&Sign<'a>], witnesses: &Witness
             culprit: Some(write),
             ..first.scene.clone()
         });
-    } else if !is_root(first) {
+    } else if !is_loss_or_duplicate(first) {
         damage.fits_loss = !vanished_writes(first, witnesses).is_empty();
     }
     damage
 }
 
-/// Returns a write of `sign` that nothing has seen since, and one of `roots` that was lost in the
-/// same second.
+/// Returns a write of `violation` that no read has returned since, and one of `roots` that was lost
+/// in the same second.
 ///
-/// The final reads miss a loss that a later write has covered. That such a write was lost together
-/// with others is an inference, but the only alternative is a second bug that struck in the same
-/// second and left the same traces.
+/// The final reads miss a loss that a later write has overwritten. That such a write was lost
+/// together with others is an inference, but the only alternative is a second bug that had the same
+/// effect in the same second.
 fn rolled_back_write<'a, 'r>(
-    sign: &Sign<'a>,
-    roots: &[&'r Sign<'a>],
+    violation: &Violation<'a>,
+    roots: &[&'r Violation<'a>],
     witnesses: &Witnesses,
-) -> Option<(&'a Witness, &'r Sign<'a>)> {
+) -> Option<(&'a Witness, &'r Violation<'a>)> {
     let losses = (roots.iter()).filter(|it| it.diagnosis.kind == AnomalyKind::LostWrite);
-    vanished_writes(sign, witnesses)
+    vanished_writes(violation, witnesses)
         .into_iter()
         .find_map(|write| {
-            let is_close =
-                |root: &&&Sign<'_>| write.invoked.0.abs_diff(root.scene.began.0) <= ROLLBACK_NS;
+            let is_close = |root: &&&Violation<'_>| {
+                write.invoked.0.abs_diff(root.scene.began.0) <= ROLLBACK_NS
+            };
             Some((write, *losses.clone().find(is_close)?))
         })
 }
 
-/// Returns the writes whose loss would explain `sign`, and that nothing has seen since.
-fn vanished_writes<'a>(sign: &Sign<'a>, witnesses: &Witnesses) -> Vec<&'a Witness> {
-    let diagnosis = sign.diagnosis;
+/// Returns the writes whose loss would explain `violation`, and that no read has returned since.
+fn vanished_writes<'a>(violation: &Violation<'a>, witnesses: &Witnesses) -> Vec<&'a Witness> {
+    let diagnosis = violation.diagnosis;
     let is_gone = |write: &&Witness| match &diagnosis.proved_by[..] {
         _ if diagnosis.kind.is_loss() => diagnosis.writes.contains(&write.index),
         _ if !can_explain(&AnomalyKind::LostWrite, &diagnosis.kind) => false,
-        [] => witnesses.may_be_lost(write, sign.scene.window.to),
+        [] => witnesses.may_be_lost(write, violation.scene.window.to),
         [.., missed] => diagnosis.fits_rollback && write.index == *missed,
     };
-    Vec::from_iter(sign.scene.operations.iter().copied().filter(is_gone))
+    Vec::from_iter(violation.scene.operations.iter().copied().filter(is_gone))
 }
 
 /// Returns the objects whose state `diagnosis` shows to be wrong.

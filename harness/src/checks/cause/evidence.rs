@@ -39,15 +39,18 @@ pub(super) fn cause(
     let faults = course.faults.iter();
     let candidates = Vec::from_iter(faults.filter(|it| incident.candidates.contains(&it.id)));
 
-    let cuts = (candidates.iter().copied())
+    let partitions = (candidates.iter().copied())
         .filter(|fault| knows_responders && was_answered_alone(scene, fault, course.nodes))
         .map(|fault| (fault, Link::AnsweredAlone));
     let destructions = destroyers(scene, &candidates, course.nodes).into_iter();
-    let mut tied = cuts.chain(destructions.map(|fault| (fault, Link::Destroyed)));
+    let mut tied = partitions.chain(destructions.map(|fault| (fault, Link::Destroyed)));
 
     let (fault, link) = tied.next()?;
-    let fault = fault.id;
-    tied.next().is_none().then_some(Cause { fault, link })
+    let is_only_one = tied.next().is_none();
+    is_only_one.then_some(Cause {
+        fault: fault.id,
+        link,
+    })
 }
 
 fn interval(fault: &FaultView) -> Option<TimeInterval> {
@@ -69,10 +72,13 @@ pub(super) fn was_answered_alone(scene: &Scene<'_>, fault: &FaultView, nodes: us
 
 /// Returns the `candidates` that destroyed the data whose absence `scene` shows.
 ///
-/// No record says which bytes held a write. But a power loss takes the latest writes, so it has
-/// taken this one if no later write survived until it began, nothing else disturbed the nodes, and
-/// it hit most of the `nodes`. If it hit fewer, the others may well have had a copy.
-/// A node that fails after a restart may have met older damage, so it must name the file.
+/// No record shows which bytes held a write, so the evidence is indirect:
+///
+/// - A power loss drops the latest writes. It is blamed for a lost write if no later write survived
+///   until it began, no other fault removed nodes, and it hit a majority of all `nodes`. If it hit
+///   fewer, the others may have had a copy.
+/// - A node that fails after a restart may have hit older damage. A fault is blamed only if the
+///   node's output names a file that the fault changed.
 fn destroyers<'a>(
     scene: &Scene<'_>,
     candidates: &[&'a FaultView],
@@ -98,7 +104,7 @@ fn destroyers<'a>(
     faults
 }
 
-/// Returns true if `text` has a path that ends with `file`. A plain word, such as "log", is none.
+/// Returns true if `text` has a path that ends with `file`. A plain word is not a path.
 fn names_file(text: &str, file: &str) -> bool {
     let words = text.split(|it: char| it.is_whitespace() || "\"'`\\()[]=,:;".contains(it));
     let mut paths = words.map(|it| it.trim_end_matches('.'));

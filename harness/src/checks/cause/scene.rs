@@ -1,12 +1,13 @@
-//! Finds the window in which an anomaly must have come about.
+//! Finds the window in which an anomaly must have originated.
 //!
 //! ```text
 //!   write 2 ├─┤     read → 2 ├─┤                    read → 1 ├─┤
 //!                            └───────────── window ────────────┘
 //! ```
 //!
-//! Only an answer of the node that later gave the illegal result proves the object right. Another
-//! node may have a good copy while that one is already damaged.
+//! The window starts at the last response that shows the object to be correct. That response must
+//! come from the node that later returned the illegal result, because another node may have a good
+//! copy while that one is already damaged.
 
 use super::Course;
 use super::witnesses::{Witness, Witnesses};
@@ -23,19 +24,21 @@ use ordeal_checker::history::Time;
 pub(super) enum Effect<'a> {
     /// The results of some operations conflict.
     Conflict,
-    /// An acknowledged write is gone. The next write of its sort that survived completed then.
+    /// An acknowledged write is lost. `next_survivor` is the completion time of the next write of
+    /// the same kind that was not lost.
     Loss { next_survivor: Time },
-    /// The nodes of this anomaly failed by themselves, instead of giving a wrong answer.
+    /// The nodes of this anomaly crashed or stopped serving, instead of returning a wrong result.
     Failure(&'a Anomaly),
 }
 
-/// The circumstances of one anomaly.
+/// The times and the operations of one anomaly.
 #[derive(Clone)]
 pub(super) struct Scene<'a> {
+    /// The time from the last proof of a correct state until the anomaly was noticed.
     pub(super) window: Window,
     /// The invocation of the earliest operation, or the time at which the node last served.
     pub(super) began: Time,
-    /// The moment to look at first.
+    /// The time that a report shows for the anomaly.
     pub(super) time: Time,
     pub(super) effect: Effect<'a>,
     /// The write that was lost or duplicated, or else the operation with the illegal result.
@@ -101,7 +104,8 @@ impl<'a> Scene<'a> {
         let earliest = *operations.iter().min_by_key(|it| it.invoked)?;
         let last = *(operations.iter()).max_by_key(|it| (it.is_ok, it.completed))?;
 
-        let last_right = match others {
+        // Find the last time at which the object is known to have been correct.
+        let last_correct = match others {
             [missed] if missed.writes() => {
                 let last_seen = witnesses.last_sighting(&missed.written, Some(observer));
                 last_seen.or(Some(earliest.invoked))
@@ -110,15 +114,15 @@ impl<'a> Scene<'a> {
             // Reads do not show since when the object has been wrong.
             _ => (witnesses.last_answer_on_key(observer)).map(|it| it.min(earliest.invoked)),
         };
-        let last_right = last_right.map(|time| time.min(last.completed));
+        let last_correct = last_correct.map(|time| time.min(last.completed));
 
         Some(Scene {
             window: Window {
-                from: last_right.unwrap_or(Time(0)),
+                from: last_correct.unwrap_or(Time(0)),
                 to: last.completed,
             },
             began: earliest.invoked,
-            time: (last_right.filter(|_| last.is_final)).unwrap_or(last.completed),
+            time: (last_correct.filter(|_| last.is_final)).unwrap_or(last.completed),
             effect: Effect::Conflict,
             culprit: Some(observer),
             operations,
@@ -132,6 +136,7 @@ impl<'a> Scene<'a> {
         operations: &[&'a Witness],
         witnesses: &Witnesses,
     ) -> Self {
+        // The observer is the first other operation to succeed after the write, or else before it.
         let results = operations.iter().copied().filter(|it| it.is_ok);
         let results = results.filter(|it| !diagnosis.writes.contains(&it.index));
         let observer = results.min_by_key(|it| (it.completed < write.completed, it.completed));
@@ -171,6 +176,8 @@ impl<'a> Scene<'a> {
     ) -> Option<Self> {
         let to = details::time(anomaly).or(details::last_failure_time(anomaly))?;
 
+        // If a node stopped answering status polls before it failed, search for the cause from then
+        // on, or from its last acknowledged write if that is earlier.
         let last_served = |node: &String| {
             let mut statuses = course.observations.iter();
             let last = statuses.rfind(|seen| seen.time <= to && seen.node == *node);
@@ -184,11 +191,11 @@ impl<'a> Scene<'a> {
         let from = (anomaly.nodes.iter().filter_map(last_load)).fold(began, Time::min);
 
         // A missed recovery is only noticed once its bound has passed.
-        let is_moment = details::time(anomaly).is_some();
+        let has_exact_time = details::time(anomaly).is_some();
         Some(Scene {
             window: Window { from, to },
             began,
-            time: if is_moment { to } else { began },
+            time: if has_exact_time { to } else { began },
             effect: Effect::Failure(anomaly),
             culprit: None,
             operations: Vec::new(),
@@ -198,7 +205,7 @@ impl<'a> Scene<'a> {
 
 /// Returns when `node` had last loaded its files, if it was restarted `since_served`.
 ///
-/// A running node does not notice that its files are wrong, so only a start proves them right.
+/// A running node does not notice that its files are damaged, so only a start proves them intact.
 fn last_load(node: &String, since_served: Window, course: &Course<'_>) -> Option<Time> {
     let restarts = (course.faults.iter()).filter(|fault| fault.restarted.contains(node));
     let outages = restarts.filter_map(|fault| fault.window(Time(u64::MAX)));

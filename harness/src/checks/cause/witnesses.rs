@@ -12,14 +12,14 @@ use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use survivors::Survivors;
 
-/// What the history says about the anomalies of a verdict.
+/// The facts from the history that concern the anomalies of a verdict.
 #[derive(Default)]
 pub(crate) struct Witnesses {
     /// The operations of the anomalies, by the index of their invocations.
     named: BTreeMap<u64, Witness>,
     /// The invocation and completion of the acknowledged writes that were sent to each node.
     served: BTreeMap<String, Vec<(Time, Time)>>,
-    /// The same for the writes that are like a lost one, but survived, in order.
+    /// The invocation and completion of the writes that are like a lost one but survived, in order.
     survivors: Vec<(Time, Time)>,
     /// The results that show each value which one of `named` wrote.
     sightings: BTreeMap<Datum, Vec<Moment>>,
