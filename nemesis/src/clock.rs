@@ -326,6 +326,7 @@ impl NodeClock {
             Err(error) if is_gone(&error) => Ok(()),
             Err(source) => Err(self.memory_error(pid.unsigned_abs(), "changed", source)),
         };
+
         // Update the known processes first, because a scan takes time.
         for (pid, process) in &*patched {
             if process.read().is_ok_and(|stored| stored != *parameters) {
@@ -333,6 +334,8 @@ impl NodeClock {
                 outcome = SweepOutcome::Changed;
             }
         }
+
+        // Then look for processes that have started or called exec since the last sweep.
         let Some(Ok(scan)) = tree.as_ref().map(ProcessTree::scan) else {
             patched.clear();
             return Ok(SweepOutcome::Done);

@@ -44,6 +44,7 @@ pub fn trusted_caches(records: &[FaultRecord]) -> Option<String> {
     };
     let is_power_loss = |record: &&FaultRecord| matches!(record.planned.fault, Fault::PowerLoss(_));
     let start_ns = |record: &FaultRecord| record.window_ns.map(|(from, _)| from);
+
     let mut losses: Vec<String> = Vec::new();
     for failure in records.iter().filter(is_fsync_error) {
         let nodes: BTreeSet<Node> = failure.met_by.iter().map(|(node, _)| *node).collect();
@@ -61,6 +62,7 @@ pub fn trusted_caches(records: &[FaultRecord]) -> Option<String> {
             }
         }
     }
+
     (!losses.is_empty()).then(|| {
         format!(
             "{}: the data was only in the page cache, so a node that trusts the cache after a \

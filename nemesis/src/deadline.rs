@@ -49,7 +49,7 @@ pub enum WaitEnd {
     Reached,
     /// It had all of its time, and did not.
     Overdue,
-    /// The run ended first, so the wait says nothing about the cluster.
+    /// The run ended first, so the wait is no evidence about the cluster.
     Stopped,
 }
 

@@ -122,6 +122,7 @@ fn probe_class(
             })
         })
     });
+
     let is_network_fault = matches!(class, FaultClass::Packet | FaultClass::Partition);
     Some(Row {
         fault: class,

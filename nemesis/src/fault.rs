@@ -2,8 +2,8 @@
 //!
 //! A fault has the same text on the terminal, in a plan and in an event, and parsing that text
 //! returns the same fault. Each fault has a row in the table in this file, and an arm in each match
-//! of `fault/properties.rs`. The rest of its code is in a file of its own, or belongs to its family:
-//! [`process`], `partition`, `packets`, [`disk`], [`clock`] or [`admin`].
+//! of `fault/properties.rs`. The rest of its code is in a file of its own, or belongs to its
+//! family: [`process`], `partition`, `packets`, [`disk`], [`clock`] or [`admin`].
 //!
 //! | file | contents |
 //! |---|---|
@@ -93,8 +93,8 @@ pub(crate) enum Backend {
 ///   supported as well.
 /// - `probe`: the test of whether this machine supports it, or `None` if that is up to the target.
 ///
-/// A fault has a variant of `ActionSpec`, a type that implements [`FaultParameters`], a description,
-/// the keywords that start its notation, and the function that injects and heals it.
+/// A fault has a variant of `ActionSpec`, a type that implements [`FaultParameters`], a
+/// description, the keywords that start its notation, and the function that injects and heals it.
 macro_rules! faults {
     ($(
         $class:ident $name:literal $about:literal {

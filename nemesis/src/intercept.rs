@@ -31,6 +31,7 @@ pub(crate) fn filter(
     let with_rules = |interceptor: Box<dyn Interceptor>| (interceptor.rules(), interceptor);
     let mut interceptors = Vec::from_iter(interceptors.into_iter().map(with_rules));
     let rules = Vec::from_iter(interceptors.iter().flat_map(|(rules, _)| rules).cloned());
+
     // If this thread ends before the last process with the filter, their calls fail with ENOSYS,
     // so a node never sees a false success.
     Filter::new(&rules, is_required, move |calls| {
@@ -38,6 +39,7 @@ pub(crate) fn filter(
         for (_, interceptor) in &mut interceptors {
             interceptor.begin();
         }
+
         let mut timeout = None;
         while let Ok(call) = calls.next_call(timeout) {
             for (rules, interceptor) in &mut interceptors {
@@ -49,6 +51,7 @@ pub(crate) fn filter(
                     interceptor.handle(listener, call);
                 }
             }
+
             let waits = interceptors
                 .iter_mut()
                 .filter_map(|(_, interceptor)| interceptor.resume(listener));

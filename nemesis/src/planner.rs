@@ -123,11 +123,13 @@ impl<'a> ScheduleBuilder<'a> {
             generators.shuffle(&mut rng);
             generators.truncate(rng.random_range(1..=generators.len()));
         }
+
         let pace = Pace::draw(spec, spacing, &mut rng);
         let strength = match spec.nemesis {
             Nemesis::Swarm => Strength::Swarm(spec.seed),
             _ => Strength::Preset,
         };
+
         let mut queue = if members.len() > 1 {
             one_of_each_member_first(members, &mut rng)
         } else {
@@ -135,6 +137,7 @@ impl<'a> ScheduleBuilder<'a> {
             queue.shuffle(&mut rng);
             one_of_each_class_first(queue)
         };
+
         if spec.nemesis == Nemesis::Mixed {
             // Prefer a disk fault that stops no process. It never has to wait for nodes, so every
             // class occurs early even in a small cluster.
@@ -146,14 +149,17 @@ impl<'a> ScheduleBuilder<'a> {
                 generator.duration == DurationRule::UntilNewLeader
             });
         }
+
         // A fault that lasts for the whole run, such as a lying fsync, must come first.
         queue.sort_by_key(|generator| generator.duration != DurationRule::Throughout);
+
         let expendable = atlas::expendable(spec);
         let unsyncable = if generators.iter().any(Generator::takes_power) {
             expendable.clone()
         } else {
             Node::first(spec.nodes).collect()
         };
+
         Self {
             spec,
             pace,
@@ -180,6 +186,7 @@ impl<'a> ScheduleBuilder<'a> {
         let end_ms = self.spec.time_ms - FINAL_IDLE_MS;
         let first_ms = self.pace.first_ms;
         let shortest = *self.pace.duration_ms.start();
+
         let mut at_ms = self.rng.random_range(first_ms.div_ceil(2)..=first_ms);
         while at_ms.saturating_add(shortest) <= end_ms {
             self.busy.retain(|(until_ms, _)| *until_ms > at_ms);
@@ -188,6 +195,7 @@ impl<'a> ScheduleBuilder<'a> {
                 at_ms = self.next_expiry_ms(at_ms);
                 continue;
             };
+
             let heal_ms = self.add(&generator, at_ms, end_ms);
             if self.spacing == Spacing::Sequential && generator.duration != DurationRule::Throughout
             {
@@ -200,6 +208,7 @@ impl<'a> ScheduleBuilder<'a> {
             };
             at_ms = at_ms.saturating_add(self.rng.random_range(interval_ms));
         }
+
         FaultPlan {
             faults: self.faults,
         }
@@ -301,6 +310,7 @@ impl<'a> ScheduleBuilder<'a> {
             rng: &mut self.rng,
         });
         let fault = FaultSpec::from(action);
+
         let random_ms = self.rng.random_range(self.pace.duration_ms.clone());
         let for_ms = match generator.duration {
             DurationRule::Throughout => end_ms - at_ms,
@@ -315,6 +325,7 @@ impl<'a> ScheduleBuilder<'a> {
             _ => random_ms.min(end_ms - at_ms),
         };
         let heal_ms = at_ms.saturating_add(for_ms);
+
         if matches!(fault.action, ActionSpec::Member(_)) {
             self.members_until_ms = heal_ms.saturating_add(MEMBERSHIP_REST_MS);
         }
@@ -322,6 +333,7 @@ impl<'a> ScheduleBuilder<'a> {
             // Healing takes a moment, and no other fault may change the clock until it is done.
             self.clocks_until_ms = heal_ms.saturating_add(REST_MS);
         }
+
         let caught_up_ms = heal_ms.saturating_add(atlas::CATCH_UP_MS);
         if !atlas::is_damage_safe(&fault) {
             self.lagging_until_ms = self.lagging_until_ms.max(caught_up_ms);
@@ -329,12 +341,14 @@ impl<'a> ScheduleBuilder<'a> {
         if matches!(fault.action, ActionSpec::Damage(_)) {
             self.damaged_until_ms = caught_up_ms;
         }
+
         let unavailable = missing(&fault, self.spec.nodes);
         if !unavailable.is_empty() {
             let rest_ms = rest_ms(&fault);
             self.busy
                 .push((heal_ms.saturating_add(rest_ms), unavailable));
         }
+
         let id = u32::try_from(self.faults.len() + 1).expect("the number of faults fits in a u32");
         self.faults.push(ScheduledFault {
             id,

@@ -89,6 +89,7 @@ impl ProcessTree {
             let namespace = fs::read_link(format!("/proc/self/fd/{}", fd.as_raw_fd()))?;
             descendants(root, INIT, harness, &parents, |pid| is_in(pid, &namespace))
         };
+
         let mut exited = Vec::new();
         let mut scan = ProcessScan {
             is_alone: pids.len() == 1,
@@ -98,12 +99,15 @@ impl ProcessTree {
             match threads(pid) {
                 // The process is a zombie.
                 Ok(threads) if threads.is_empty() => exited.push(pid),
-                Ok(threads) => drop(scan.processes.insert(pid, threads)),
+                Ok(threads) => {
+                    scan.processes.insert(pid, threads);
+                }
                 // Only the supervisor may reap the root, so its absence is an error.
                 Err(error) if pid == root => return Err(error),
                 Err(_) => {}
             }
         }
+
         // A program that checks an old pid file would take a zombie for a running server.
         exited.retain(|pid| *pid != root && parents.get(pid) == Some(&harness));
         for orphan in exited.into_iter().filter_map(Pid::from_raw) {
@@ -141,7 +145,9 @@ impl ProcessTree {
     fn signal_group(&self, signal: Signal) -> io::Result<()> {
         match pidfd_send_signal(&self.pidfd, signal) {
             // The root exists, so its group id has not been reused. An error means an empty group.
-            Ok(()) => drop(kill_process_group(self.root, signal)),
+            Ok(()) => {
+                let _ = kill_process_group(self.root, signal);
+            }
             Err(Errno::SRCH) => {}
             Err(errno) => return Err(errno.into()),
         }
@@ -313,6 +319,7 @@ fn descendants(
         }
         false
     };
+
     let mut pids: BTreeSet<i32> = parents
         .keys()
         .copied()

@@ -161,6 +161,7 @@ impl FaultPlan {
             if !ids.insert(id) {
                 return Err(ScheduleError::SameId(id));
             }
+
             if planned.at_ms < previous_ms {
                 return Err(ScheduleError::Order {
                     id,
@@ -168,6 +169,7 @@ impl FaultPlan {
                 });
             }
             previous_ms = planned.at_ms;
+
             if planned.for_ms == 0 {
                 return Err(ScheduleError::NoTime(id));
             }
@@ -179,8 +181,10 @@ impl FaultPlan {
                     time_ms,
                 });
             }
+
             planned.fault.check_nodes(id, &topology)?;
         }
+
         self.validate_overlaps(count)
     }
 

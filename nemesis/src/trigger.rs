@@ -75,6 +75,7 @@ impl Trigger {
             Some(word) => word[1..].parse().ok().filter(|nth| *nth > 0)?,
             None => 1,
         };
+
         let trigger = match words[..] {
             ["at", "new-point"] if nth == 1 => Self::Point(PointTrigger::New),
             ["at", "event", kind] => Self::Protocol(EventKind::from_name(kind)?, nth),
@@ -99,6 +100,7 @@ impl Trigger {
             ["on", ref rest @ ..] => Self::Event(Occurrence::parse(rest)?, nth),
             _ => return None,
         };
+
         match (trigger, first_start) {
             (trigger, None) => Some(trigger),
             (Self::Point(point), Some(_)) => Some(Self::FirstStart(point)),
@@ -140,6 +142,7 @@ impl fmt::Display for Trigger {
                 *nth
             }
         };
+
         // A log text that ends in `#2` needs an explicit `#1`, or it would be parsed as the count.
         let is_ambiguous =
             matches!(self, Self::Event(occurrence, _) if occurrence.to_string().contains(" #"));

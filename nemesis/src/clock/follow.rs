@@ -50,7 +50,9 @@ impl NodeClock {
                 state.patched.insert(pid, patched);
             }
             // Let it run unpatched. The failure is reported when a skew is applied.
-            Err(why) => drop(state.failures.insert(pid, why)),
+            Err(why) => {
+                state.failures.insert(pid, why);
+            }
         }
         drop(state);
         // Detaching fails harmlessly if the process has exited.

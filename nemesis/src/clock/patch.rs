@@ -145,11 +145,13 @@ fn patch(
     };
     let parsed = Vdso::new(bytes).and_then(parse);
     let (functions, code_at, segment_sizes) = parsed.map_err(|error| error.to_string())?;
+
     let mut blob = code.bytes.to_vec();
     let mut put =
         |offset: usize, bytes: &[u8]| blob[offset..offset + bytes.len()].copy_from_slice(bytes);
     put(code.copies, &encode_parameters(parameters));
     let mut writes = Vec::from(segment_sizes.map(|(at, size)| (at, size.to_le_bytes().to_vec())));
+
     // Each row has a function, the offset of its replacement, and the offset at which the
     // replacement expects the address of the original, if it calls that.
     for (name, entry, original_slot) in [
@@ -169,6 +171,7 @@ fn patch(
         let named = |symbol: &&super::vdso::Symbol| {
             symbol.name == name || symbol.name.strip_prefix("__vdso_") == Some(name)
         };
+
         let mut symbols = functions.iter().filter(named).peekable();
         let original = symbols.peek();
         let original =
@@ -176,9 +179,11 @@ fn patch(
         if let Some(original_slot) = original_slot {
             put(original_slot, &(vdso_at + original.value).to_le_bytes());
         }
+
         let entry = (code_at + entry) as u64;
         writes.extend(symbols.map(|symbol| (symbol.value_at, entry.to_le_bytes().to_vec())));
     }
+
     writes.insert(0, (code_at, blob));
     Ok(VdsoPatch { writes, code_at })
 }

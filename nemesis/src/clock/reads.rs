@@ -68,6 +68,7 @@ fn execute_skewed(call: &Syscall, ahead_ns: i64) -> Option<SyscallReply> {
         let time_ns = real_ns(clock)? + ahead_ns;
         Some([time_ns.div_euclid(SECOND_NS), time_ns.rem_euclid(SECOND_NS)])
     };
+
     let [first_arg, second_arg, ..] = call.args;
     let result = match call.number {
         libc::SYS_clock_gettime => write(second_arg, &time_of(call.int(0))?).map(|()| 0)?,
@@ -93,13 +94,15 @@ fn execute_skewed(call: &Syscall, ahead_ns: i64) -> Option<SyscallReply> {
             } else {
                 second_arg
             };
+
             let mut modes = [0; 4];
             memory.read_exact_at(&mut modes, address).ok()?;
             let modes = u32::from_ne_bytes(modes);
-            // A call that adjusts the clock is the kernel's to permit or to refuse.
+            // The kernel decides whether a call may adjust the clock.
             if ![0, libc::ADJ_OFFSET_SS_READ].contains(&modes) {
                 return None;
             }
+
             let mut kernel_clock = KernelClock::read().ok()?;
             kernel_clock.shift(ahead_ns);
             write(address, kernel_clock.words())?;

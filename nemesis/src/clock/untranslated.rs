@@ -1,5 +1,5 @@
 //! Notes the calls that hand the kernel a wall-clock time which the listener cannot translate,
-//! because the kernel acts on it later or by itself.
+//! because the kernel acts on it later or automatically.
 
 use std::fs;
 
@@ -32,6 +32,7 @@ pub(super) fn rules() -> Vec<CallRule> {
         let of_socket = call(libc::SYS_setsockopt).only_if(1, libc::SOL_SOCKET);
         of_socket.only_if(2, name)
     };
+
     let mut rules = vec![
         // A filter cannot see a timer's clock. Intercepting its creation instead would cast doubt
         // on wall-clock timers with relative deadlines, which no skew affects.

@@ -189,6 +189,8 @@ impl CrashPoints {
             return Ok(());
         };
         self.changed.notify_all();
+
+        // Hold the caller until it is killed or released, but not indefinitely.
         let until = Instant::now() + HOLD_MAX;
         loop {
             let is_armed = lock(&self.state).holds(id, node);
@@ -200,7 +202,9 @@ impl CrashPoints {
             }
             if !is_armed || Instant::now() >= until {
                 let mut state = lock(&self.state);
-                drop(state.traps.get_mut(&id).map(|trap| trap.held.remove(&node)));
+                if let Some(trap) = state.traps.get_mut(&id) {
+                    trap.held.remove(&node);
+                }
                 return Ok(());
             }
             thread::sleep(HOLD_POLL);
@@ -218,8 +222,12 @@ impl State {
         let paths = self.unsynced.entry(node).or_default();
         match point.operation {
             _ if !point.is_after => {}
-            Write if paths.len() < POINTS_MAX => drop(paths.insert(path.to_owned())),
-            Fsync | Rename | Unlink => drop(paths.remove(path)),
+            Write if paths.len() < POINTS_MAX => {
+                paths.insert(path.to_owned());
+            }
+            Fsync | Rename | Unlink => {
+                paths.remove(path);
+            }
             _ => {}
         }
     }
@@ -233,13 +241,16 @@ impl State {
             self.passes_max = self.passes_max.max(*passes);
         }
         self.track_unsynced(node, point, path);
+
         if let Some(id) = self.halted.get(&node) {
             return Some(*id);
         }
+
         for (id, trap) in &mut self.traps {
             if !trap.nodes.contains_key(&node) {
                 continue;
             }
+
             let tested = self.tested.entry(trap.variety.clone()).or_default();
             if trap.trigger == PointTrigger::New && is_recorded && !tested.contains(point) {
                 let untested = self.seen.len().saturating_sub(tested.len()).max(1) as u64;
@@ -249,6 +260,7 @@ impl State {
                     trap.trigger = PointTrigger::Nth(point.clone(), 1);
                 }
             }
+
             if let PointTrigger::Nth(wanted, nth) = &trap.trigger
                 && wanted.matches(point, path)
                 && let Some(count) = trap.nodes.get_mut(&node)

@@ -59,15 +59,19 @@ pub(super) fn damage_at(
             Some((path, number, data_length(volume.file(number).ok()?)?))
         });
     let mut files: Vec<_> = files.collect();
+
+    // Complete the aim with random choices. It is returned, so that it can be used again.
     let classes = BTreeSet::from_iter(files.iter().map(|(path, ..)| pattern_of(path)));
     let pattern = aim
         .files
         .clone()
         .or_else(|| classes.into_iter().choose(rng))?;
     let region = aim.region.or_else(|| Region::ALL.choose(rng).copied())?;
+
     files.retain(|(path, ..)| matches_path(&pattern, path));
     let (path, number, length) = files.choose(rng)?;
     let range = region.range(*length);
+
     let done = if let Damage::BitFlip(bits) = damage {
         let masks = sample_bits(range.end - range.start, bits, rng).into_iter();
         let places = masks.map(|(at, mask)| (path.clone(), *number, range.start + at, mask));
@@ -75,6 +79,7 @@ pub(super) fn damage_at(
     } else {
         cut(volume, path, *number, rng.random_range(range))
     };
+
     let files = Some(pattern);
     let region = Some(region);
     Some((done, Aim { files, region }))

@@ -109,7 +109,7 @@ impl Volume {
     }
 
     /// Makes durable what the kernel would have written in the background by now. Only a power loss
-    /// or a failed fsync can tell the difference, so this runs just before them.
+    /// or a failed fsync shows the difference, so this runs just before them.
     fn write_back_old(&mut self) {
         self.commit(self.clock.saturating_sub(COMMIT_NS));
         self.write_back_all(self.clock.saturating_sub(WRITEBACK_NS));
@@ -169,8 +169,12 @@ impl Volume {
                 continue;
             };
             match to {
-                Some(number) => drop(directory.durable.insert(name, number)),
-                None => drop(directory.durable.remove(&name)),
+                Some(number) => {
+                    directory.durable.insert(name, number);
+                }
+                None => {
+                    directory.durable.remove(&name);
+                }
             }
         }
         self.collect();
@@ -182,17 +186,20 @@ impl Volume {
         self.write_back_old();
         let mut files_before = self.walk();
         files_before.retain(|(_, number)| self.file(*number).is_ok());
+
         let (shared_end, surviving_edits) = self.surviving_journal(keep, rng);
         let mut lost = Lost {
             names: self.journal.take_before(Moment::MAX).len() as u64,
             ..Lost::default()
         };
+
         for inode in self.inodes.values_mut() {
             inode.lookups = 0;
             inode.handles = 0;
             inode.links = 0;
         }
         self.persist(surviving_edits);
+
         let mut changed = BTreeSet::new();
         for (number, inode) in &mut self.inodes {
             match &mut inode.kind {
@@ -209,7 +216,10 @@ impl Volume {
                 InodeKind::Symlink(_) | InodeKind::Special(_) => {}
             }
         }
+
         self.recover();
+
+        // A file is lost if its content changed, or if its path no longer leads to it.
         let entries_after: BTreeMap<PathBuf, u64> = self.walk().into_iter().collect();
         files_before.retain(|(path, number)| {
             changed.contains(number) || entries_after.get(path) != Some(number)
@@ -271,6 +281,7 @@ impl Volume {
                 }
             }
         }
+
         self.inodes.retain(|number, _| reached.contains(number));
         self.unlinked.clear();
         self.journalled_files.clear();

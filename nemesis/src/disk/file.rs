@@ -222,18 +222,21 @@ impl File {
         if is_clean && self.volatile_bytes == 0 {
             return None;
         }
+
         self.commit(end);
         let kept_bytes = apply_survivors(&self.pending, keep, end, rng, &mut self.durable);
         let dropped_bytes = self.pending_bytes - kept_bytes + self.volatile_bytes;
         let differing_bytes = self.current.differ(Some(&self.durable));
         let is_changed = differing_bytes > 0 || self.current.len() != self.durable.len();
         let has_failed_writes = !self.unwritten.is_empty();
+
         self.pending.clear();
         self.unwritten.clear();
         self.pending_bytes = 0;
         self.volatile_bytes = 0;
         self.current = self.durable.clone();
         self.allocation.reset(&self.current);
+
         is_changed.then_some(if has_failed_writes {
             differing_bytes
         } else {

@@ -278,9 +278,11 @@ impl Disk {
             gid: nix::unistd::getegid().as_raw(),
             ..Attributes::default()
         };
+
         let store = PageStore::within(&path).map_err(call("create the page file"))?;
         let volume = Volume::new(directories, root, store);
         let state = Arc::new(Mutex::new(DiskState::new(volume)));
+
         let real_path = path.canonicalize().map_err(call("resolve the path"))?;
         let disk = Self {
             sync_calls: Arc::new(SyncCalls::new(real_path, Arc::clone(&state))),

@@ -284,6 +284,7 @@ impl FuseServer {
             Ok(entered) => entered,
             Err(errno) => return reply_empty(Err(errno), reply),
         };
+
         let verdict = state.sync();
         let delay = (verdict.delay, self.delayed_replies.epoch());
         if verdict.fails {
@@ -293,6 +294,8 @@ impl FuseServer {
             move |state: &DiskState| state.volume.file(number).map(File::failed_syncs);
         let failures_at_start = count_failures(&state);
         drop(state);
+
+        // A descriptor also reports the failures that happened since its previous fsync.
         let known_to_descriptor = failures_at_start.ok().and_then(|failures| {
             let mut handles = lock(&self.handles);
             Some(std::mem::replace(
@@ -302,6 +305,7 @@ impl FuseServer {
         });
         let has_earlier_failure =
             known_to_descriptor.is_some() && known_to_descriptor != failures_at_start.ok();
+
         let state = Arc::clone(&self.state);
         let power = self.power;
         self.delayed_replies.send_after(delay, move || {
@@ -320,6 +324,7 @@ impl FuseServer {
                     }
                 })
             };
+
             let result = if has_earlier_failure {
                 Err(Errno::EIO)
             } else {

@@ -130,6 +130,7 @@ impl LoopDisks {
         capacity: u64,
     ) -> Result<Self, DiskError> {
         file_system.check(sandbox)?;
+
         let mut disks = BTreeMap::new();
         for (node, path) in paths {
             let call = |call| DiskError::call(&path, call);
@@ -143,11 +144,13 @@ impl LoopDisks {
             };
             disks.insert(node, disk);
         }
+
         // All devices must exist before the first mount; see `Device::create`.
         for disk in disks.values() {
             let formatted = disk.format(file_system.mkfs()?);
             formatted.map_err(DiskError::call(&disk.path, "create the file system"))?;
         }
+
         let next_fault_id = AtomicU64::new(1);
         Ok(Self {
             disks,

@@ -70,6 +70,7 @@ impl Mount {
     ) -> Result<Self, DiskError> {
         let device = open_fuse()?;
         let failed = |call| DiskError::call(path, call);
+
         let data = format!(
             "fd={},user_id={},group_id={},allow_other,{options}",
             device.as_raw_fd(),
@@ -85,6 +86,7 @@ impl Mount {
             Some(data.as_str()),
         )
         .map_err(|errno| failed("mount")(errno.into()))?;
+
         let config = Config::default();
         let session = Session::from_fd(server, device, SessionACL::All, config)
             .and_then(Session::spawn)
@@ -93,6 +95,7 @@ impl Mount {
                 let _ = umount2(path, MntFlags::MNT_DETACH);
                 failed("start the FUSE session")(source)
             })?;
+
         let path = path.to_owned();
         Ok(Self { path, session })
     }

@@ -36,6 +36,7 @@ fn apply_op(volume: &mut Volume, op: &str) -> Result<(), Errno> {
     let words: Vec<&str> = op.split_whitespace().collect();
     let inode = inode_at(volume, words[1]);
     let (parent, name) = parent_and_name(volume, words[1])?;
+
     match (words[0], &words[2..]) {
         ("create", []) => volume
             .make(parent, name, NewInode::File, attributes)

@@ -90,6 +90,7 @@ impl SeccompDisks {
                 why: "the seccomp filter exists for x86_64 and aarch64 only; use `--disk fuse`",
             });
         }
+
         let mut disks = BTreeMap::new();
         for (node, path) in paths {
             // Descriptors resolve to canonical paths, so compare against the canonical path.
@@ -101,6 +102,7 @@ impl SeccompDisks {
             };
             disks.insert(node, Arc::new(filtered));
         }
+
         Ok(Self {
             disks,
             operations: faults

@@ -44,6 +44,7 @@ pub(super) fn apply_survivors(
         Keep::Some => split(pending, PAGE),
         Keep::Torn => split(pending, SECTOR),
     };
+
     // Each append is the index of a piece that extends the file, and the new length.
     let mut appends = Vec::new();
     let mut len = durable.len();
@@ -56,11 +57,13 @@ pub(super) fn apply_survivors(
             appends.push((index, len));
         }
     }
+
     // A random prefix of the appends survives, which determines the file's length.
     appends.truncate(rng.random_range(0..=appends.len()));
     let (last_append, len) = appends.last().copied().unzip();
     let old_len = durable.len();
     let len = len.unwrap_or(old_len);
+
     let mut kept_bytes = 0;
     // In each page or sector, a random prefix of the pieces survives.
     for indexes in pieces_by_unit.values() {
@@ -72,6 +75,7 @@ pub(super) fn apply_survivors(
         };
         let last_required = indexes.iter().rposition(is_required);
         let count = rng.random_range(last_required.map_or(0, |last| last + 1)..=indexes.len());
+
         for piece in indexes[..count].iter().map(|index| &pieces[*index]) {
             let room = usize::try_from(len.saturating_sub(piece.at)).unwrap_or(usize::MAX);
             let bytes = &piece.bytes[..piece.bytes.len().min(room)];

@@ -52,6 +52,7 @@ pub(super) fn examine(
     if needed.is_empty() {
         return Vec::new();
     }
+
     let network = with_retry(|_| Ok(Iptables::create(sandbox, 1, &IptablesOptions::default())?));
     let row = |((_, mechanism), effects): (_, Vec<PacketEffect>)| {
         let (fault, probe) = if effects.is_empty() {

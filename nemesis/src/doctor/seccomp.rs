@@ -39,6 +39,7 @@ pub fn choose_disks(
     if classes.is_empty() {
         return (None, Vec::new());
     }
+
     let needs_fuse = schedule
         .disk_fault_kinds()
         .into_iter()
@@ -49,6 +50,7 @@ pub fn choose_disks(
             .map(|class| probe_class(sandbox, class, needs_fuse));
         return (choice(DiskBackend::Seccomp, "as requested"), rows.collect());
     }
+
     let mut rows = examine(sandbox, &classes);
     if preference == DiskBackendPreference::Fuse {
         return (choice(DiskBackend::Fuse, "as requested"), rows);
@@ -57,6 +59,8 @@ pub fn choose_disks(
         let why = "supports all planned faults";
         return (choice(DiskBackend::Fuse, why), rows);
     }
+
+    // FUSE is unavailable. Seccomp can replace it only for some disk faults.
     if classes == BTreeSet::from([FaultClass::Disk]) && !needs_fuse {
         let row = examine_seccomp(sandbox);
         if row.is_available() {
@@ -65,6 +69,7 @@ pub fn choose_disks(
         }
         rows.push(row);
     }
+
     let why = "no other backend supports the planned faults";
     (choice(DiskBackend::Fuse, why), rows)
 }
@@ -138,6 +143,7 @@ fn check_sync_fails_until_healed(
 ) -> ProbeResult {
     let commands = BTreeMap::from([(N1, command("sync", &[scratch_directory()]))]);
     let processes = Processes::with_prepare_hook(network, commands, |_| {}, prepare);
+
     let run_sync = || {
         processes.start(N1)?;
         let ended = || matches!(processes.state(N1), State::Died(_));
@@ -147,11 +153,13 @@ fn check_sync_fails_until_healed(
             other => probe_failure(format!("`sync` is in the unexpected state {other:?}")),
         }
     };
+
     let id = disks.install(N1, DiskFaultKind::FsyncError)?;
     let during = run_sync();
     let hits = disks.heal(id)?;
     let during = during?;
     let after = run_sync()?;
+
     match (hits, Ending::of(&during), Ending::of(&after)) {
         (1.., Ending::Code(1), Ending::Code(0)) => {
             Ok("`sync` failed with EIO until healed, as expected".to_owned())

@@ -152,6 +152,7 @@ fn device_setting(
             )),
         ),
     };
+
     Setting {
         name: path,
         value,

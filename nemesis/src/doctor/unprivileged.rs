@@ -24,18 +24,22 @@ pub fn examine_unprivileged(mark: Mark, plan: Option<&FaultPlan>) -> Vec<Row> {
         effect => effect,
     };
     let effects = BTreeSet::from_iter(effects.into_iter().map(as_client));
+
     let relay = with_retry(|_| Ok(create_relay(mark, 1, None, None)?));
     let network = relay.as_ref().map(|relay| relay as &dyn Network);
+
     let examine = |class| {
         let mut row = match class {
             FaultClass::Disk => return Some(seccomp::examine_with_relay(mark)),
             _ if class.needs_disk() => probe_class(class, None, Err(&NEEDS_FUSE.into()), &effects)?,
             _ => probe_class(class, None, network, &effects)?,
         };
+
         // A row that names a network backend was probed on the relay instead.
         if row.backend.take().is_some() {
             row.mechanism = MECHANISM;
         }
+
         if class == FaultClass::Partition
             && row.is_available()
             && let Ok(network) = network

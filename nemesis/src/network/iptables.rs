@@ -73,6 +73,7 @@ impl Iptables {
         if !(1..=NODES_MAX).contains(&nodes) {
             return Err(NetworkError::Nodes(nodes));
         }
+
         let tools = Tools::find(options.variant)?;
         let mtu = 1500;
         let uses_arp = true;
@@ -85,6 +86,7 @@ impl Iptables {
             variant: options.variant,
             faults: Mutex::default(),
         };
+
         let scaffold = rules::scaffold();
         // Set up one namespace first, so that the kernel loads its modules. Concurrent requests to
         // load a module can fail.

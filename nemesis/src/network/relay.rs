@@ -6,7 +6,7 @@
 //! ```
 //!
 //! Every node has addresses on the loopback interface (`relay/address.rs`). A seccomp filter moves
-//! its sockets to an address that nobody else uses, and the relay takes their place. It forwards
+//! its sockets to an address that nothing else uses, and the relay takes their place. It forwards
 //! streams and datagrams instead of packets, so it cannot lose, copy, reorder or corrupt one.
 
 mod address;
@@ -91,15 +91,18 @@ impl Relay {
             if !sys::can_filter_calls() {
                 return Err(io::Error::other("only x86_64 and aarch64 are supported"));
             }
+
             let (soft, hard) = getrlimit(Resource::RLIMIT_NOFILE)?;
             let files = soft.max(hard.min(FILES_WANTED));
-            // A small cluster also works with the usual limit.
+            // A small cluster also works with the default limit.
             let _ = setrlimit(Resource::RLIMIT_NOFILE, files, hard);
+
             let (block, claim) = claim()?;
             let tasks = runtime::Builder::new_current_thread()
                 .enable_all()
                 .build()?;
             let engine = Engine::start(block, faults, tasks.handle());
+
             let machine: Arc<[_]> = machine_addresses().into();
             let broadcasts: Arc<[_]> = multicast::broadcast_addresses(block).into();
             let namespaces = Node::first(nodes).map(|node| {
@@ -115,6 +118,7 @@ impl Relay {
                     sockets: BTreeMap::new(),
                 }))
             });
+
             let (stop, stopped) = oneshot::channel();
             let thread = thread::Builder::new().name("relay".to_owned());
             let thread = thread.spawn(move || drop(tasks.block_on(stopped)))?;
@@ -156,12 +160,14 @@ impl Relay {
             let sender = "whose sender had already closed its unbound socket";
             return Ok(Some(format!("{to} received a datagram {sender}")));
         }
+
         engine.scan();
         if let Some(Edge { from, to }) = engine.datagrams.direct.iter().copied().find(is_cut) {
             return Ok(Some(format!(
                 "{from} sends to an unbound UDP socket of {to}"
             )));
         }
+
         let is_cut_off = |node: &Endpoint| {
             let edge = Edge::new(Endpoint::Clients, *node);
             is_cut(&edge) || is_cut(&edge.reversed())
@@ -169,6 +175,7 @@ impl Relay {
         if !Node::first(self.nodes()).any(|node| is_cut_off(&node.into())) {
             return Ok(None);
         }
+
         // A client that connects to a node's real address does not pass through the relay.
         let mut direct = read_table("tcp", Some(ESTABLISHED))?;
         direct.retain(|row| *row.local.ip() == Ipv4Addr::LOCALHOST);

@@ -48,6 +48,7 @@ pub(crate) fn last_attempt(
             peers.entry(owner).or_default().extend(addresses);
         }
     }
+
     let mut last = None;
     for (end, peers) in peers {
         let attempt = match end.node() {

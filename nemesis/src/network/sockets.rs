@@ -108,9 +108,11 @@ fn query_listeners() -> io::Result<Vec<SocketAddrV4>> {
     const HEADER: usize = 16;
     const REQUEST: u8 = 72;
     const SOCK_DIAG_BY_FAMILY: i32 = 20;
+
     let family = AddressFamily::Netlink;
     let protocol = SockProtocol::NetlinkSockDiag;
     let socket = socket(family, SockType::Raw, SockFlag::SOCK_CLOEXEC, protocol)?;
+
     let mut found = Vec::new();
     let mut buffer = vec![0; 1 << 15];
     // `AF_INET` and `AF_INET6`.
@@ -122,6 +124,7 @@ fn query_listeners() -> io::Result<Vec<SocketAddrV4>> {
         // `IPPROTO_TCP` in the state `TCP_LISTEN`.
         request[HEADER..][..6].copy_from_slice(&[family, 6, 0, 0, 0, 4]);
         rustix::io::write(&socket, &request)?;
+
         loop {
             let length = rustix::io::read(&socket, &mut buffer[..])?;
             let mut rest = &buffer[..length];

@@ -68,9 +68,11 @@ impl VethPairs {
     ) -> Result<Self, NetworkError> {
         let here = Endpoint::Clients;
         let failed_to = |of: Endpoint, step| move |source| failed(of, (step, source));
+
         let mut bounds_tcp_backoff = prepare(here, backoff)?;
         steer_to_one_cpu(endpoint_index(here));
         let clients = Namespace::of_this_thread().map_err(failed_to(here, "open the namespace"))?;
+
         let prepared = Namespace::create_each(Node::first(nodes), move |node| {
             steer_to_one_cpu(endpoint_index(node.into()));
             prepare(node.into(), backoff)
@@ -80,6 +82,7 @@ impl VethPairs {
             .into_iter()
             .map(|(namespace, _)| namespace)
             .collect();
+
         let all = std::iter::once(&clients).chain(&namespaces).cloned();
         let ends: Vec<_> = endpoints(nodes).zip(all).collect();
         let hub = create_hub(&ends, mtu)?;

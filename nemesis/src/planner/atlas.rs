@@ -98,6 +98,7 @@ impl FaultPlan {
         let mut powered_off = BTreeSet::new();
         let mut lied_to = BTreeSet::new();
         let mut unwritten = BTreeSet::new();
+
         for planned in &self.faults {
             let nodes = planned.fault.possible_targets(count);
             match &planned.fault.action {
@@ -119,6 +120,7 @@ impl FaultPlan {
                 _ => {}
             }
         }
+
         destroyed.extend(powered_off.intersection(&lied_to));
         destroyed
     }
@@ -132,6 +134,7 @@ impl FaultPlan {
             kind.is_some_and(DiskFaultKind::is_silent_loss)
         };
         let lies: Vec<&ScheduledFault> = faults.iter().filter(is_lie).collect();
+
         let loses_data = |planned: &ScheduledFault| match &planned.fault.action {
             ActionSpec::Damage(_) => true,
             ActionSpec::Disk(fault) => fault.ailment == DiskFaultKind::ReadFlip,
@@ -144,8 +147,10 @@ impl FaultPlan {
             }
             _ => false,
         };
+
         let recovered_ms = |planned: &ScheduledFault| planned.heal_ms().saturating_add(CATCH_UP_MS);
-        // The faults are sorted, so one that is too early for a loss is so for all later ones.
+        // The faults are sorted, so a fault that is too early to affect one loss is also too early
+        // for all later losses.
         let mut others = faults.as_slice();
         let mut losses = faults.iter().filter(|planned| loses_data(planned));
         losses.find_map(|loss| {

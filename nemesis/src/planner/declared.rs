@@ -59,7 +59,7 @@ pub fn is_sweep(name: &str) -> bool {
 }
 
 /// Returns each custom fault, admin operation and step of an upgrade. The first step of an upgrade
-/// comes first and the others last, so that the rest meet a cluster of mixed versions.
+/// comes first and the others last, so that the rest hit a cluster of mixed versions.
 pub fn declared_bursts(model: &ClusterModel, seed: u64) -> Vec<Burst> {
     let mut bursts = upgrades(model, seed);
     let custom_faults = model
@@ -86,6 +86,7 @@ pub fn named_bursts(
 ) -> Vec<Burst> {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
     rng.set_stream(Stream::Declared as u64);
+
     let mut bursts = Vec::new();
     let mut total_ms = 0;
     for turn in 0.. {
@@ -98,6 +99,7 @@ pub fn named_bursts(
                 Some((_, steps)) => steps(model, seed).into_iter().nth(turn),
                 None => custom(model, name, rng.random_range(duration_ms.clone())),
             };
+
             if let Some(mut burst) = next {
                 if !is_sweep(name) {
                     let interval_ms = rng.random_range(interval_ms.clone());
@@ -107,6 +109,7 @@ pub fn named_bursts(
                 bursts.push(burst);
             }
         }
+
         if bursts.len() == count_before || total_ms >= time_ms {
             break;
         }
@@ -142,6 +145,7 @@ fn crash_points(model: &ClusterModel, seed: u64) -> Vec<Burst> {
         burst.length_ms = for_ms + POINT_REST_MS;
         Some(burst)
     };
+
     let harmless = model.custom.iter().filter(|(_, fault)| !fault.may_stop);
     let custom = harmless.map(|(name, _)| custom(model, name, POINT_MS));
     let compact = ["compact leader", "snapshot leader"].into_iter();
@@ -151,6 +155,7 @@ fn crash_points(model: &ClusterModel, seed: u64) -> Vec<Burst> {
         crash.overlay(&command, POINT_REST_MS);
         Some(crash)
     });
+
     let all = match model.topology.roles.len() {
         1 => "all".to_owned(),
         _ => format!("all of {}", model.topology.group(None)),
@@ -160,6 +165,7 @@ fn crash_points(model: &ClusterModel, seed: u64) -> Vec<Burst> {
     } else {
         None
     };
+
     during_commands
         .chain([at_point("that", POINT_MS), all])
         .flatten()

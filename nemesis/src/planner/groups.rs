@@ -137,12 +137,14 @@ pub fn within(fault: &FaultSpec, topology: &Topology, group: &str) -> Option<Fau
     if topology.roles.len() == 1 {
         return Some(fault.clone());
     }
+
     // n1 becomes the first member of the group, and so on. Higher numbers become spares.
     let members = topology.members(Some(group));
     let nodes = members
         .into_iter()
         .chain((topology.count() + 1..).map(Node));
     let mut fault = fault.renamed(|node| nodes.clone().nth(usize::from(node.0) - 1))?;
+
     // Nodes that are chosen at run time, such as the leader, must be chosen within the group.
     let needs_scope = match &fault.action {
         ActionSpec::Partition(Shape::ClientCut(nodes)) => {

@@ -71,9 +71,11 @@ impl Pace {
             let ends = [0; 2].map(|_: u8| rng.random_range(*range.start()..=max.min(*range.end())));
             ends[0].min(ends[1])..=ends[0].max(ends[1])
         };
+
         let mut interval_ms = spec.interval_ms.clone();
         let mut duration_ms = spec.duration_ms.clone();
         let mut first_ms = spacing.first_ms(&interval_ms);
+
         // Bound the random ranges so that at least one fault fits into the run.
         let available_ms = spec.time_ms - FINAL_IDLE_MS;
         match spec.nemesis {
@@ -93,6 +95,7 @@ impl Pace {
             }
             _ => {}
         }
+
         Self {
             first_ms,
             interval_ms,

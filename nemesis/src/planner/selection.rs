@@ -27,12 +27,14 @@ pub(super) fn generators(
         }
         generators
     };
+
     let mut all = members.iter().flat_map(|nemesis| supported(*nemesis));
     // This cluster cannot afford to lose a disk, as a failed fsync and a later power loss could do.
     let is_fragile =
         atlas::max_expendable(nodes) == 0 && all.any(|generator| generator.takes_power());
     let is_safe =
         |generator: &Generator| !is_fragile || generator.blast_radius != BlastRadius::Unsyncable;
+
     let select = |&nemesis: &Nemesis| {
         let all = nemesis.generators();
         let mut generators = supported(nemesis);
@@ -41,6 +43,7 @@ pub(super) fn generators(
         if (1..=NODES_MAX).contains(&nodes) && !is_unsupported {
             return Ok(generators);
         }
+
         let least = all.iter().map(|generator| {
             if is_safe(generator) {
                 generator.nodes_min

@@ -1,5 +1,5 @@
 //! Finds the report of a panic, a failed assertion or a memory error in a log, and reduces it to
-//! one line that says what failed, and in which of the program's functions.
+//! one line that states what failed, and in which of the program's functions.
 //!
 //! Each format has a reader in a module of its own. A message must be the same whenever its bug
 //! strikes, apart from numbers, because findings are identified by it.
@@ -236,6 +236,7 @@ pub(super) fn is_out_of_memory(line: &str) -> bool {
         "spawn worker thread",
         "failed to create new os thread",
     ];
+
     let line = line.to_ascii_lowercase();
     // `pthread_create` fails with EAGAIN if it cannot allocate a stack.
     let is_stack = line.contains("thread") && line.contains("resource temporarily unavailable");

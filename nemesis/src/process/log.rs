@@ -55,7 +55,7 @@ pub(super) fn allocation_failure(path: &Path, from: u64) -> Option<String> {
 }
 
 /// Returns the message that explains an exit. An allocation that a memory limit has refused comes
-/// first, because other threads go on logging their exceptions while the process dies.
+/// first, because other threads keep logging their exceptions while the process dies.
 pub(super) fn cause(crash: Option<String>, refusal: Option<String>) -> Option<String> {
     match crash {
         Some(message) if crash_message::is_out_of_memory(&message) => Some(message),

@@ -43,9 +43,11 @@ impl Supervisor {
         if process.limits.is_some() {
             return Err(self.wrong_state("limit the memory of", "is already limited"));
         }
+
         let had =
             total_data_bytes(&process.tree).map_err(|source| self.call("read /proc", source))?;
         let total = had.saturating_add(headroom);
+
         let mut programs = lock(&self.program_limits);
         let limits = process.limits.insert(MemoryLimits {
             headroom,
@@ -57,6 +59,7 @@ impl Supervisor {
         let done = limits.set(&process.tree);
         done.map_err(|source| self.call("prlimit", source))?;
         programs.clone_from(&limits.programs);
+
         Ok(Starved {
             node: self.node,
             pid: process.tree.number(),
@@ -125,6 +128,7 @@ impl MemoryLimits {
                     // The process has exited since the scan.
                     continue;
                 };
+
                 let program_limit = self.programs.get(&program).copied();
                 // A limit set by this module, on the process or on one of its ancestors.
                 let applied = present
@@ -134,19 +138,23 @@ impl MemoryLimits {
                 if applied.is_some_and(is_strict_enough) {
                     continue;
                 }
+
                 is_done = false;
                 let original = applied.map_or(present, |limit| self.originals[&limit]);
                 let wanted = program_limit.unwrap_or(usage.saturating_add(self.headroom));
                 let current = Some(original.current.map_or(wanted, |limit| limit.min(wanted)));
                 let maximum = original.maximum;
+
                 let updated = set_data_limit(pid, Rlimit { current, maximum })?;
                 let unchanged = || io::Error::other("the memory limit did not take effect");
                 let limit = updated.current.filter(|limit| *limit <= wanted);
                 let limit = limit.ok_or_else(unchanged)?;
+
                 self.originals.insert(limit, original);
                 let largest = programs.entry(program).or_default();
                 *largest = limit.max(*largest);
             }
+
             if is_done {
                 for (program, limit) in programs {
                     self.programs.entry(program).or_insert(limit);

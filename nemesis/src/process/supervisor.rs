@@ -159,6 +159,7 @@ impl Supervisor {
             let is = format!("is already running (pid {})", process.tree.number());
             return Err(self.wrong_state("start", is));
         }
+
         let (tree, log_from) = self.spawn()?;
         let supervisor = Arc::clone(self);
         let watched = tree.clone();
@@ -170,6 +171,7 @@ impl Supervisor {
                 reap(tree.root());
                 self.call("thread creation", source)
             })?;
+
         let pid = tree.number();
         *state = ProcessState::Live(LiveProcess {
             tree,
@@ -199,9 +201,11 @@ impl Supervisor {
             what,
             source,
         };
+
         let log_error = |source| failed(format!("log {}", path.display()), source);
         let (log, log_from) = log::open(path).map_err(log_error)?;
         let stdout = log.try_clone().map_err(log_error)?;
+
         let mut command = Command::new(program);
         command
             .args(args)
@@ -213,6 +217,7 @@ impl Supervisor {
         command.process_group(0);
         self.namespace.contain(&mut command);
         self.namespace.share_boot(&mut command);
+
         if let Some(prepare) = &self.prepare {
             prepare(self.node, &mut command)
                 .map_err(|source| failed("command setup".to_owned(), source))?;
@@ -222,9 +227,11 @@ impl Supervisor {
                 .trace(&mut command)
                 .map_err(|source| failed("clock setup".to_owned(), source))?;
         }
+
         // The executable or the working directory can cause the error, so name both.
         let both = format!("{} in {}", program.display(), cwd.display());
         let child = command.spawn().map_err(|source| failed(both, source))?;
+
         let pid = Pid::from_child(&child);
         let tree = ProcessTree::of(pid, self.namespace.clone()).map_err(|source| {
             reap(pid);

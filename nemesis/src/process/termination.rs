@@ -69,6 +69,7 @@ impl Supervisor {
             process.paused = false;
             process.tree.clone()
         };
+
         let check_sent = |sent: std::io::Result<()>| {
             sent.map_err(|source| self.call("pidfd_send_signal", source))
         };
@@ -76,9 +77,12 @@ impl Supervisor {
         // A stopped process cannot handle SIGTERM until it is resumed.
         let scan = tree.scan().unwrap_or_default();
         check_sent(tree.signal(&scan, Signal::CONT))?;
+
+        // The root process gets half of the time to stop the others itself.
         tree.await_root_exit(Some(deadline / 2));
         let scan = tree.scan().unwrap_or_default();
         tree.signal_others(&scan, Signal::TERM);
+
         let left = until.saturating_duration_since(Instant::now());
         let (status, forced) = match self.await_exit(&tree, left) {
             Err(ProcessError::Deadline { .. }) => {
@@ -87,6 +91,7 @@ impl Supervisor {
             }
             ended => (ended?, false),
         };
+
         Ok(Termination {
             pid: tree.number(),
             status,

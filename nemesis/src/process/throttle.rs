@@ -56,10 +56,12 @@ impl Supervisor {
         if process.paused {
             return Err(self.wrong_state("throttle", "is paused"));
         }
+
         let tree = process.tree.clone();
         let cpu_before = self.scan(&tree)?.cpu_time();
         let stop = Stop::new();
         let stats = Arc::new(Mutex::new(ThrottleStats::default()));
+
         let supervisor = Arc::clone(self);
         let thread_stop = stop.clone();
         let thread_stats = Arc::clone(&stats);
@@ -70,6 +72,7 @@ impl Supervisor {
                 supervisor.run_duty_cycle(&thread_tree, percent, &thread_stop, &thread_stats);
             })
             .map_err(|source| self.call("thread creation", source))?;
+
         process.slowed = true;
         let pid = tree.number();
         *throttle = Some(Throttle {
@@ -144,11 +147,13 @@ impl Supervisor {
             if self.lock().is_paused() {
                 continue;
             }
+
             let Ok(scan) = tree.scan() else { break };
             // Errors are ignored: a stop is counted only if the scan below confirms it.
             let _ = tree.signal(&scan, Signal::STOP);
             let stopped_at = Instant::now();
             let is_cancelled = stop.wait_for(PERIOD - running_time);
+
             let scan = tree.scan().unwrap_or_default();
             if scan.is_frozen() {
                 let mut stats = lock(stats);
@@ -156,6 +161,7 @@ impl Supervisor {
                 stats.stopped += stopped_at.elapsed();
                 stats.cpu = scan.cpu_time();
             }
+
             // The lock keeps a pause from beginning before the signal is sent.
             let state = self.lock();
             if !state.is_paused() {

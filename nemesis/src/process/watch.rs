@@ -58,13 +58,16 @@ impl Supervisor {
                 drop(tree.scan());
             }
         }
+
         let root_status = status(tree, WaitIdOptions::NOWAIT);
         let saw_daemon = self.await_descendants(tree, root_status);
+
         let mut state = self.lock();
         // Leftover descendants would hold ports that the restarted node needs.
         self.kill_descendants(tree);
-        // Connections must be refused by the time that anyone learns of the exit.
+        // Connections must be refused by the time that the exit is reported.
         self.namespace.refresh();
+
         let ProcessState::Live(LiveProcess {
             exit_request,
             log_from,
@@ -77,6 +80,7 @@ impl Supervisor {
         else {
             unreachable!("only this incarnation's watcher thread leaves the Live state")
         };
+
         let pid = tree.number();
         let daemonized = saw_daemon || (*had_others && root_status.success());
         let ended = status(tree, WaitIdOptions::empty());
@@ -85,6 +89,7 @@ impl Supervisor {
         } else {
             ended.to_string()
         };
+
         let was_requested =
             is_as_requested(*exit_request, ended) || (daemonized && exit_request.is_some());
         let refusal = limits
@@ -103,6 +108,7 @@ impl Supervisor {
             ),
             log_tail: log::tail(&self.command.log, *log_from),
         });
+
         // Report before changing the state, so that a thread that sees `Died` can rely on the
         // report.
         if let Some(exit) = &exit {
@@ -128,10 +134,12 @@ impl Supervisor {
             if !root_status.success() && exit_request != Some(ExitRequest::Terminate) {
                 return false;
             }
+
             let scan = tree.scan().unwrap_or_default();
             // One empty scan is not enough: a process can fork and exit during a scan.
             empty_scans = if scan.is_empty() { empty_scans + 1 } else { 0 };
             daemonized |= root_status.success() && !scan.is_empty();
+
             let may_continue = match exit_request {
                 Some(ExitRequest::Kill) => false,
                 Some(ExitRequest::Terminate) => true,
@@ -142,6 +150,7 @@ impl Supervisor {
                     has_listened || root_exited_at.elapsed() < DAEMON_STARTUP_TIMEOUT
                 }
             };
+
             if scan.is_finished() || empty_scans == 2 || !may_continue {
                 return daemonized;
             }

@@ -77,9 +77,11 @@ fn set_up(outer: &OwnedFd, watched: &SigSet, mark: Option<Mark>) -> Result<ForkS
     } else {
         become_pid_1(outer)?;
     }
+
     setsid().map_err(|e| ("setsid", e))?;
     let signals = SignalFd::with_flags(watched, SfdFlags::SFD_CLOEXEC | SfdFlags::SFD_NONBLOCK)
         .map_err(|e| ("signalfd", e))?;
+
     match sys::fork_single_threaded() {
         Ok(ForkResult::Parent { child: harness }) => {
             if mark.is_some() {
@@ -127,7 +129,9 @@ fn supervise(outer: &OwnedFd, signals: &SignalFd, harness: Pid) -> i32 {
                     }
                 }
                 // If the harness has already exited, SIGCHLD follows.
-                Some(signal) => drop(kill(harness, signal)),
+                Some(signal) => {
+                    let _ = kill(harness, signal);
+                }
                 None => {}
             }
         }

@@ -43,10 +43,12 @@ pub(super) fn supervise(
     if let Err(source) = read {
         return SandboxError::call("read init's report", source);
     }
+
     let signals = match SignalFd::with_flags(watched, SfdFlags::SFD_CLOEXEC) {
         Ok(signals) => signals,
         Err(errno) => return SandboxError::call("signalfd", errno),
     };
+
     let mut is_from_terminal = false;
     loop {
         let Ok(Some(info)) = signals.read_signal() else {

@@ -73,7 +73,7 @@ pub(crate) struct CallListener {
 }
 
 impl CallListener {
-    /// Starts the receiving thread, and the one that runs `serve`. Both end at once if
+    /// Starts the receiving thread, and the one that runs `serve`. Both end immediately if
     /// `await_descriptor` returns `None`, because the filter was never installed.
     pub(super) fn start(
         await_descriptor: impl FnOnce() -> Option<OwnedFd> + Send + 'static,
@@ -133,7 +133,7 @@ fn wake_on_this_cpu(listener: &OwnedFd) {
     unsafe { libc::ioctl(listener.as_raw_fd(), request, SYNC_WAKE_UP) };
 }
 
-/// Passes each call to `calls`, until no process has the filter or nobody serves it.
+/// Passes each call to `calls`, until no process has the filter or no thread serves it.
 fn forward_calls(listener: &OwnedFd, calls: &Sender<Syscall>) {
     while let Some(call) = receive_syscall(listener) {
         if calls.send(call).is_err() {
@@ -183,7 +183,7 @@ fn take_notification(listener: &OwnedFd) -> Option<Syscall> {
 }
 
 /// Returns true if the call `id` has been received, and its caller still waits for the reply. If
-/// the kernel cannot tell, it is assumed to.
+/// the kernel cannot report it, it is assumed to.
 pub(super) fn awaits_reply(listener: &OwnedFd, id: u64) -> bool {
     // SAFETY: the ioctl takes a pointer to an id, which is a live local and only read.
     let result = unsafe {

@@ -115,6 +115,7 @@ impl PendingExec {
     pub(crate) fn await_exec(self) -> Option<TracedProcess> {
         // If the exec fails, the interrupt stops the thread when the call returns.
         let _ = ptrace::interrupt(self.thread);
+
         loop {
             // When a non-main thread calls exec, it takes over the pid of the process. Polling the
             // thread id first ensures that at least one of the two ids is valid.
@@ -135,6 +136,7 @@ impl PendingExec {
                     _ => {}
                 }
             }
+
             if stops.iter().all(Result::is_err) {
                 self.reap();
                 return None;

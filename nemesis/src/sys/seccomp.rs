@@ -34,7 +34,7 @@ pub(crate) fn can_filter_calls() -> bool {
 }
 
 /// The flags with which a process sends its listener. They mean nothing for a Unix socket. A filter
-/// must let this one call pass, because nobody can reply to it yet.
+/// must let this one call pass, because no thread can reply to it yet.
 pub(crate) const HANDOVER: SendFlags = SendFlags::CONFIRM.union(SendFlags::DONTROUTE);
 
 /// The system calls that replace the calling process's executable.

@@ -104,12 +104,14 @@ enum InterfaceIoctl {
 fn request(device: &impl AsRawFd, name: &str, ioctl: InterfaceIoctl) -> Result<(), FailedCall> {
     let name = name.as_bytes();
     assert!(name.len() < libc::IFNAMSIZ, "interface name too long");
+
     // SAFETY: ifreq is a C struct of integers and a union of plain data, so all zeros is a valid
     // value.
     let mut request: libc::ifreq = unsafe { std::mem::zeroed() };
     for (slot, byte) in request.ifr_name.iter_mut().zip(name) {
         *slot = libc::c_char::from_ne_bytes([*byte]);
     }
+
     let short = |flags| libc::c_short::try_from(flags).expect("interface flags are 16 bits");
     let argument = &mut request.ifr_ifru;
     match ioctl {
@@ -123,6 +125,7 @@ fn request(device: &impl AsRawFd, name: &str, ioctl: InterfaceIoctl) -> Result<(
         }
         InterfaceIoctl::Ethtool(value) => argument.ifru_data = value.cast(),
     }
+
     let (code, call) = match ioctl {
         InterfaceIoctl::Tun => (libc::TUNSETIFF, "TUNSETIFF"),
         InterfaceIoctl::Up(_) => (libc::SIOCSIFFLAGS, "SIOCSIFFLAGS"),
@@ -131,6 +134,7 @@ fn request(device: &impl AsRawFd, name: &str, ioctl: InterfaceIoctl) -> Result<(
         InterfaceIoctl::Netmask(_) => (libc::SIOCSIFNETMASK, "SIOCSIFNETMASK"),
         InterfaceIoctl::Ethtool(_) => (libc::SIOCETHTOOL, "SIOCETHTOOL"),
     };
+
     // SAFETY: the descriptor is open for the whole call. Each request used here takes a pointer to
     // an ifreq, which is a writable local. For SIOCETHTOOL, it points in turn to an ethtool_value
     // in the caller's frame, as that request requires.

@@ -38,6 +38,7 @@ impl FuseServer {
                 state.write()?;
                 state.volume.change(number.0, FileChange::Resize(size))?;
             }
+
             let now = state.now();
             let inode = state.volume.inode_mut(number.0)?;
             let attributes = &mut inode.attributes;
@@ -47,6 +48,7 @@ impl FuseServer {
             }
             attributes.uid = new.uid.unwrap_or(attributes.uid);
             attributes.gid = new.gid.unwrap_or(attributes.gid);
+
             if new.size.is_some() {
                 attributes.modified = now;
             }
@@ -55,6 +57,7 @@ impl FuseServer {
             attributes.modified = new.modified.map_or(attributes.modified, time);
             Ok(file_attr(number.0, inode))
         };
+
         match new.size {
             Some(_) => self.change(request, DiskOperation::Truncate, (number, None), set),
             None => set(),

@@ -112,6 +112,7 @@ impl FuseServer {
         let mut count = bytes.len() as u64;
         transfer.check_alignment(at, count)?;
         state.write()?;
+
         let range = at..at.checked_add(count).ok_or(Errno::EFBIG)?;
         let file = state.volume.file(number)?;
         let length = file.current().len();
@@ -120,6 +121,8 @@ impl FuseServer {
             Transfer::WriteBack => 0,
             Transfer::Buffered | Transfer::Direct => file.allocation.needed(&range, length),
         };
+
+        // If the disk is nearly full, write as much as fits.
         let free = state.space_for(needed);
         if free < needed {
             count = state
@@ -134,6 +137,7 @@ impl FuseServer {
                 return Err(Errno::ENOSPC);
             }
         }
+
         let bytes = &bytes[..usize::try_from(count).expect("it is at most the write's length")];
         if state.record_hit(DiskFaultKind::LyingWrite) {
             state.volume.file_mut(number)?.write_volatile(at, bytes);
@@ -160,22 +164,26 @@ impl FuseServer {
         const KEEP_SIZE: i32 = libc::FALLOC_FL_KEEP_SIZE;
         const PUNCH: i32 = libc::FALLOC_FL_PUNCH_HOLE | KEEP_SIZE;
         const ZERO: i32 = libc::FALLOC_FL_ZERO_RANGE;
+
         let mut state = self.state()?;
         if ![0, KEEP_SIZE, PUNCH, ZERO, ZERO | KEEP_SIZE].contains(&mode) {
             return Err(Errno::EOPNOTSUPP);
         }
         let range = at..at.checked_add(length).ok_or(Errno::EFBIG)?;
         state.write()?;
+
         if mode == PUNCH {
             state.volume.change(number, FileChange::Zero(range))?;
             return state.mark_modified(number);
         }
+
         let file = state.volume.file(number)?;
         let file_length = file.current().len();
         let needed = file.allocation.missing(&range);
         if state.space_for(needed) < needed {
             return Err(Errno::ENOSPC);
         }
+
         if mode & KEEP_SIZE == 0 && range.end > file_length {
             state.volume.change(number, FileChange::Resize(range.end))?;
         }

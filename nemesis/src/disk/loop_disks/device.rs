@@ -120,6 +120,7 @@ impl Device {
     /// descriptors: its exit closes the connection, which makes those writes fail.
     pub(super) fn create(fuse: OwnedFd, image: File, size: u64) -> io::Result<Self> {
         image.set_len(size)?;
+
         let context = fsopen("fuse", FsOpenFlags::FSOPEN_CLOEXEC)?;
         fsconfig_set_string(&context, "fd", fuse.as_raw_fd().to_string())?;
         // The root of this file system is a regular file.
@@ -134,6 +135,7 @@ impl Device {
             FsMountFlags::FSMOUNT_CLOEXEC,
             MountAttrFlags::empty(),
         )?;
+
         let state = Arc::<Mutex<DeviceState>>::default();
         let shared = Arc::clone(&state);
         let serve = move |[fuse, image]: [OwnedFd; 2]| {
@@ -145,6 +147,7 @@ impl Device {
                 .and_then(Session::run);
         };
         sys::spawn_isolated("block device".to_owned(), [fuse, image.into()], serve)?;
+
         let backing = format!("/proc/self/fd/{}", root.as_raw_fd());
         let backing = OpenOptions::new().read(true).write(true).open(backing)?;
         let (_open, path) = sys::attach_loop_device(&backing)?;

@@ -140,6 +140,7 @@ fn apply(
     let Some((operation, target)) = found.filter(is_on_disk) else {
         return false;
     };
+
     let free_space = || match active.capacity {
         // With a capacity of 0, there is no need to measure the files.
         Some(capacity @ 1..) => capacity.saturating_sub(filtered.used()),

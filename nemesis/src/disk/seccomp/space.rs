@@ -15,7 +15,7 @@ use rustix::fs::{SeekFrom, seek, statfs};
 use super::syscall_target::{descriptor, has_open_flag, resolve_path};
 use crate::{disk::ranges::Ranges, sys::Syscall};
 
-/// A file's inode and creation time. The time tells it from a deleted file with the same inode.
+/// A file's inode and creation time. The time distinguishes it from a deleted file with that inode.
 type FileId = (u64, Option<Duration>);
 
 /// The ranges that a node has reserved with fallocate(2). Not every file system can list them.
@@ -140,6 +140,7 @@ pub(super) fn report_free_space(call: &Syscall, directory: &Path, free: u64) -> 
     let size = u64::try_from(real.f_bsize).ok()?;
     let blocks = free.checked_div(size)?;
     let id = rustix::fs::statvfs(directory).ok()?.f_fsid;
+
     // A `struct statfs` of a 64-bit machine.
     let words: [u64; 15] = [
         u64::try_from(real.f_type).ok()?,
@@ -158,6 +159,7 @@ pub(super) fn report_free_space(call: &Syscall, directory: &Path, free: u64) -> 
         0,
         0,
     ];
+
     let bytes = words.map(u64::to_ne_bytes);
     call.memory()
         .ok()?

@@ -1,7 +1,7 @@
 //! Injection of the admin commands that change the leader: `transfer`, `campaign` and `step-down`.
 //!
-//! Terms also advance for unrelated reasons. Such a fault is therefore confirmed only if the command
-//! was acknowledged, and the intended node, if there is one, then leads a higher term.
+//! Terms also advance for unrelated reasons. Such a fault is therefore confirmed only if the
+//! command was acknowledged, and the intended node, if there is one, then leads a higher term.
 
 use std::collections::BTreeSet;
 

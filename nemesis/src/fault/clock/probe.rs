@@ -25,6 +25,7 @@ fn check_skew(context: &ProbeContext<'_>) -> ProbeResult {
     let log = memfd_create(c"date", MFdFlags::MFD_CLOEXEC);
     let log = log.map_err(ProbeError::of("failed to create an in-memory log file"))?;
     let mut log = File::from(log);
+
     let clocks = Arc::new(VdsoClocks::new([N1]));
     let mut command = command("date", &["+%s"]);
     command.log = format!("/proc/self/fd/{}", log.as_raw_fd()).into();
@@ -34,17 +35,20 @@ fn check_skew(context: &ProbeContext<'_>) -> ProbeResult {
         clocks: Some(Arc::clone(&clocks)),
     };
     let processes = Processes::with_options(context.network, commands, |_| {}, &options);
+
     let hour = Skew::Offset {
         ns: HOUR_S * 1_000_000_000,
     };
     for (skew, ahead_s) in [(Some(hour), HOUR_S), (None, 0)] {
         let set = clocks.set(N1, skew);
         set.map_err(|error| ProbeError::Failed(error.to_string()))?;
+
         let before_s = now_s();
         processes.start(N1)?;
         // `date` exits on its own, which the supervisor records as an unplanned exit.
         let has_exited = || matches!(processes.state(N1), State::Died(_));
         context.budget.until("`date` did not exit", has_exited)?;
+
         let mut output = String::new();
         log.read_to_string(&mut output)?;
         let printed_s = output.trim().parse::<i64>();

@@ -253,6 +253,7 @@ fn rate(sockets: &ProbeSockets) -> ProbeResult {
         (0..RATE_DATAGRAMS).try_for_each(|_| sockets.receive().map(drop))?;
         Ok(began.elapsed())
     };
+
     let mut shortest = Duration::MAX;
     // Load on the machine can only lengthen the transfer, so the shortest time is the most
     // accurate.
@@ -262,6 +263,7 @@ fn rate(sockets: &ProbeSockets) -> ProbeResult {
             break;
         }
     }
+
     let reason =
         format!("expected {RATE_DATAGRAMS} datagrams to take 200 ms, measured {shortest:?}");
     if shortest < TRANSFER_TIME_MIN {

@@ -41,7 +41,7 @@ pub(crate) fn cut(network: &dyn Network, budget: &ProbeBudget) -> ProbeResult {
 pub(crate) fn cut_stream(network: &dyn Network, budget: &ProbeBudget) -> ProbeResult {
     let (_listener, address) = listen(network)?;
     let cut = network.cut(&[Edge::new(Endpoint::Clients, N1)].into_iter().collect())?;
-    // The loopback interface answers at once, if it does at all.
+    // The loopback interface responds immediately, if it responds at all.
     let attempt = TcpStream::connect_timeout(&address, Duration::from_millis(1));
     let has_dropped = || {
         network
@@ -52,6 +52,7 @@ pub(crate) fn cut_stream(network: &dyn Network, budget: &ProbeBudget) -> ProbeRe
         "the partition did not drop a connection attempt",
         has_dropped,
     );
-    drop((attempt, network.heal(cut)?));
+    let _ = network.heal(cut)?;
+    drop(attempt);
     drop_result.map(|()| String::new())
 }

@@ -66,6 +66,7 @@ pub(super) fn repair(listed: &str) -> Option<String> {
             text.push_str(&format!(":ORDEAL-{chain} - [0:0]\n"));
         }
     }
+
     let steps = INBOUND_RULES.map(|step| format!("-A {step}\n"));
     if !steps.iter().all(|step| has(step.trim_end())) {
         if has("-N ORDEAL-IN") {
@@ -73,6 +74,7 @@ pub(super) fn repair(listed: &str) -> Option<String> {
         }
         text += &steps.concat();
     }
+
     if !has(&format!("-A INPUT {HOOK_IN}")) {
         text.push_str(&format!("-I INPUT 1 {HOOK_IN}\n"));
     }
@@ -85,6 +87,7 @@ pub(super) fn repair(listed: &str) -> Option<String> {
             text.push_str(&format!("-I OUTPUT {position} {hook}\n"));
         }
     }
+
     (!text.is_empty()).then(|| batch(&text))
 }
 

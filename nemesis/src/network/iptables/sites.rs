@@ -91,6 +91,7 @@ impl Iptables {
             let removed = removal.read(&output);
             removed.ok_or_else(|| self.tools.parse_error(&output))
         };
+
         let removed = run(removal).or_else(|error| {
             // The batch fails if another process has deleted some of the rules. Retry without them.
             let remaining = self
@@ -105,6 +106,7 @@ impl Iptables {
                 _ => Err(error),
             }
         })?;
+
         if !removed.is_removed {
             return Err(NetworkError::Stays { of: site, id });
         }
@@ -131,6 +133,7 @@ impl Iptables {
         let Err(error) = added else {
             return Ok(());
         };
+
         // Roll back a copy, so that its counters and disturbances do not affect a later heal.
         let mut remaining = fault.clone();
         let (_, removed) = self.remove_rules(&mut remaining, queues);
@@ -142,6 +145,7 @@ impl Iptables {
                 Ok(()) => return Err(error),
             },
         };
+
         Err(NetworkError::Half {
             id: fault.id,
             at: joined(at, ", "),
@@ -201,6 +205,7 @@ impl Iptables {
             if with.is_empty() && without.is_empty() {
                 return Ok(());
             }
+
             let commands = queues::prepare(with, without) + &queues::clear(with, without);
             let show_command = queues::show_command();
             let (shown, error) = match self
@@ -215,6 +220,7 @@ impl Iptables {
                     error,
                 ),
             };
+
             queues::matches_listing(without, &shown)
                 .then_some(())
                 .ok_or(error)

@@ -76,6 +76,7 @@ impl Connection {
     ) -> Result<((), ()), Closed> {
         let window = Semaphore::new(WINDOW);
         let (queue, mut queued) = mpsc::unbounded_channel();
+
         let receive = async {
             let mut changes = self.matrix.subscribe();
             let mut has_read_all = false;
@@ -84,6 +85,7 @@ impl Connection {
                 let size = piece.size();
                 let is_reset = matches!(piece, Piece::Reset);
                 has_read_all = size == 0;
+
                 // The piece has passed the rate limits at `departure`, which paces the next read.
                 // After the delays, it reaches the receiver at `arrival`.
                 let [departure, arrival] = loop {
@@ -92,19 +94,23 @@ impl Connection {
                         Ok(times) => break times,
                         Err(Stop::Lost) => return Err(Closed::Reset),
                         // Like a retransmission, the piece is offered again.
-                        Err(Stop::Withheld) => drop(changes.changed().await),
+                        Err(Stop::Withheld) => {
+                            let _ = changes.changed().await;
+                        }
                     }
                 };
+
                 let can_skip_queue =
                     window.available_permits() == WINDOW && arrival <= Instant::now();
                 if can_skip_queue && changes.borrow().on(edge).cuts.is_empty() {
                     self.deliver(edge, piece, to).await?;
                     continue;
                 }
+
                 // The extra byte makes an empty piece count too, so that nothing overtakes it.
                 let window_share =
                     window.acquire_many(u32::try_from(size + 1).expect("reads are short"));
-                drop(queue.send((arrival, piece, window_share.await)));
+                let _ = queue.send((arrival, piece, window_share.await));
                 if is_reset {
                     break;
                 }
@@ -112,6 +118,7 @@ impl Connection {
             }
             Ok(())
         };
+
         let deliver = async {
             let mut changes = self.matrix.subscribe();
             while let Some((arrival, piece, _window_share)) = queued.recv().await {
@@ -122,6 +129,7 @@ impl Connection {
             }
             Ok(())
         };
+
         tokio::try_join!(receive, deliver)
     }
 

@@ -131,16 +131,19 @@ impl Engine {
         if !matrix.on(edge).passes() {
             return Ok(None);
         }
+
         let ports = [source.port(), real.port()];
         let Ok([_, due]) = matrix.cross(edge, ports, None, bytes.len()) else {
             return Ok(None);
         };
+
         if sender.is_none() {
             let edges = Node::first(NODES_MAX).map(|from| Edge::new(from, to));
             let blocked = edges.filter(|edge| !matrix.on(*edge).cuts.is_empty());
             self.datagrams.crossed.extend(blocked);
         }
         drop(matrix);
+
         let bound = self
             .listeners
             .find(Udp, &self.block.reachable(to), real.port());
@@ -193,6 +196,7 @@ async fn serve(engine: Shared, proxy: Arc<UdpSocket>, socket: EndpointSocket) {
             // The end of a packet fault releases datagrams however long their delay is.
             _ = changes.changed() => horizon = Duration::from_secs(u32::MAX.into()),
         }
+
         let now = Instant::now();
         let matrix = changes.borrow();
         let is_due =

@@ -203,7 +203,7 @@ impl Engine {
         match self.entrances[&route].upgrade() {
             Some(gate) if !is_wanted => {
                 self.entrances.insert(route, Weak::new());
-                // This stops listening at once, and ends the task.
+                // This stops listening immediately, and ends the task.
                 shutdown(&gate.socket, Shutdown::Read)?;
             }
             None if is_wanted => {
@@ -250,13 +250,15 @@ impl Engine {
         let (edge, port) = route;
         // `near` is connected to the sender, and `far` to the receiver.
         let (mut near, source) = accepted;
-        // A node's attempt has already had its chance, in the system call.
+
+        // A node's attempt was already checked when its system call was intercepted.
         if edge.from == Clients && self.refuses(edge) {
             return near.set_zero_linger();
         }
         let Some(target) = self.target(route) else {
             return near.set_zero_linger();
         };
+
         let far = bind(self.block.public(edge.from), 0)?;
         let back = edge.reversed();
         let gates = [self.gate(&near, &[edge])?, self.gate(&far, &[back])?];
@@ -266,6 +268,7 @@ impl Engine {
             is_broken: Default::default(),
             is_half_closed: false.into(),
         };
+
         tokio::spawn(async move {
             if let Ok(mut far) = far.connect((target, port).into()).await {
                 let (from_near, to_near) = near.split();
@@ -278,6 +281,7 @@ impl Engine {
                     return;
                 }
             }
+
             // Without lingering, the sockets reset their connections.
             let _ = gates.map(|gate| set_socket_linger(&gate.socket, Some(Duration::ZERO)));
             // The node may have stopped listening.
@@ -307,7 +311,7 @@ async fn accept(engine: Shared, route: Route, entrance: TcpListener, _gate: Arc<
         };
         if result.is_err() {
             lock(&engine).failures += 1;
-            // Without free descriptors, the same error would return at once.
+            // Without free descriptors, the same error would return immediately.
             sleep(SCAN_INTERVAL_MIN).await;
         }
     }

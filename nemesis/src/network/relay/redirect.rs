@@ -146,6 +146,7 @@ impl Redirector {
         if call.number == libc::SYS_setsockopt {
             return Ok(self.set_option(call));
         }
+
         let memory = &call.memory()?;
         let (arguments, flags) = match call.number {
             libc::SYS_listen | libc::SYS_getsockname => return Ok(self.inspect(memory, call)),
@@ -171,10 +172,12 @@ impl Redirector {
                 };
             }
         };
+
         // TCP Fast Open would connect. This is the error of a kernel on which it is turned off.
         if flags & u64::from(libc::MSG_FASTOPEN.unsigned_abs()) != 0 {
             return Ok(SyscallReply::Errno(libc::EOPNOTSUPP));
         }
+
         for argument in arguments.iter().flatten() {
             if is_group(argument.address.ip(), &self.broadcasts) {
                 return Ok(self.deny(Multicast, libc::ENETUNREACH));
@@ -350,11 +353,13 @@ impl Redirector {
                 .unbound
                 .insert(inode, self.node);
         }
+
         let address = argument.address;
         let port = argument.address.port();
         let mut engine = lock(&self.engine);
         // An unbound socket of another node would receive this, at any address of the machine.
         engine.datagrams.sent.insert((self.node, port));
+
         let ip = match self.destination(argument) {
             Destination::Peer(to) => {
                 let route = (Edge::new(self.node, to), port);

@@ -115,6 +115,7 @@ impl Carrier {
         let _ = set_timerslack(1);
         // A real link does not wait for busy nodes to yield the CPU.
         sys::raise_priority();
+
         let mut events = Vec::with_capacity(self.ports.len() + 2);
         let mut buffer = vec![0_u8; usize::from(u16::MAX)];
         while !self.shared.quit.load(Relaxed) {
@@ -124,6 +125,7 @@ impl Carrier {
                 Ok(_) | Err(Errno::INTR) => {}
                 Err(errno) => panic!("epoll of open descriptors failed: {errno}"),
             }
+
             for event in &events {
                 match event.data.u64() {
                     // Reading only resets the descriptor. Due packets are checked below regardless.
@@ -143,6 +145,7 @@ impl Carrier {
                     }
                 }
             }
+
             self.serve_gates();
             self.deliver_due();
             self.count_overruns();
@@ -212,7 +215,7 @@ impl Carrier {
             return;
         };
         if destination.is_multicast() || destination.is_broadcast() || destination == BROADCAST {
-            // Each copy meets the faults of its own edge.
+            // Each copy is subject to the faults of its own edge.
             for to in (0..self.ports.len()).filter(|to| *to != from) {
                 self.carry_to(matrix, from, to, packet);
             }

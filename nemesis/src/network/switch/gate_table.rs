@@ -193,23 +193,27 @@ impl GateTable {
     fn withholds_segment(&mut self, edge: Edge, header: TcpHeader, payload: &[u8]) -> bool {
         let key = (edge, header.ends);
         let is_closed = self.is_closed(edge);
-        // A stream that may lack earlier data owes nothing, and would never be complete.
+
+        // A stream that may lack earlier data has acknowledged nothing, so a reset can discard it.
         let is_abandoned =
             header.has(RST) && self.streams.get(&key).is_some_and(HeldStream::may_have_gap);
         if header.has(SYN) || is_abandoned {
             self.streams.remove(&key);
             return false;
         }
+
         // Connections open and close freely, unless that would overtake data.
         let starts_stream = is_closed && !payload.is_empty() && !header.has(RST);
         if !starts_stream && !self.streams.contains_key(&key) {
             return false;
         }
+
         let stream = self.streams.entry(key).or_insert(HeldStream::new(header));
         let ends_message = stream.push(header, payload, self.last_order);
         if header.has(RST) {
             return true;
         }
+
         let is_bare = payload.is_empty() && !header.has(FIN);
         let holds_data = stream.waiting_messages() > 0 || !payload.is_empty();
         if is_bare {
@@ -219,11 +223,15 @@ impl GateTable {
             }
             return false;
         }
+
         if !is_closed || !holds_data {
-            // The packet itself goes on, and the stream keeps a copy.
+            // The packet itself is forwarded, and the stream keeps a copy.
             stream.release_message();
             return false;
         }
+
+        // Hold the data, and acknowledge it in the receiver's place so that the sender does not
+        // time out.
         let acknowledgment = stream.acknowledgment();
         let mut onward = vec![stream.bare_header()];
         onward.extend(acknowledgment.is_none().then(|| stream.probe()));

@@ -91,16 +91,19 @@ impl HeldStream {
             self.is_reset = true;
             return false;
         }
+
         self.sender = header;
         let length = u32::try_from(payload.len()).expect("a packet is short");
         let length = length + u32::from(header.has(FIN));
         if length == 0 {
             return false;
         }
+
         // Earlier data was lost. Nothing has been acknowledged, so the sender will repeat the rest.
         if self.may_have_gap() && precedes(header.sequence, self.start()) {
             *self = Self::new(header);
         }
+
         let segment = HeldSegment {
             sequence: header.sequence,
             end: header.sequence.wrapping_add(length),
@@ -112,6 +115,7 @@ impl HeldStream {
         if !continues || self.end.wrapping_sub(self.start()) >= BYTES_MAX {
             return false;
         }
+
         let ends_message = segment.ends_message();
         self.end = segment.end;
         self.waiting.push_back(segment);

@@ -106,6 +106,7 @@ impl ShapedLink {
             self.count(PacketEffect::Loss);
             return;
         }
+
         if disposition.reset
             && !output.is_forged
             && let Some(resets) = packet::resets(&packet.bytes)
@@ -114,6 +115,7 @@ impl ShapedLink {
             output.back.push(resets.back);
             packet.bytes = resets.onward;
         }
+
         if disposition.refused
             && !output.is_forged
             && packet::opens_connection(&packet.bytes)
@@ -123,17 +125,20 @@ impl ShapedLink {
             output.back.push(resets.back);
             return;
         }
+
         if disposition.altered && packet::alter(&mut packet.bytes, disposition.bit) {
             self.count(PacketEffect::CorruptDeliver);
         }
         if disposition.corrupted && packet::corrupt(&mut packet.bytes, disposition.bit) {
             self.count(PacketEffect::Corrupt);
         }
+
         let sent = packet.due;
         let may_drop = true;
         let Some(transmitted) = self.transmitted(sent, packet.bytes.len(), may_drop) else {
             return;
         };
+
         if disposition.duplicated {
             self.count(PacketEffect::Duplicate);
         }

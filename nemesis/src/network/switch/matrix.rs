@@ -174,10 +174,11 @@ impl Matrix {
             ports,
             tcp: number.map(|sequence| (sequence, 0, PSH)),
             payload,
-            // The caller keeps what is withheld.
+            // The caller keeps the data of a withheld segment, so the taps need no copy.
             bytes: &[],
         };
         let verdicts = Vec::from_iter(self.taps.iter().map(|tap| tap.inspect(&segment)));
+
         let now = Instant::now();
         let mut links = self.on(edge).links.iter();
         let passage = if verdicts.contains(&TapVerdict::Withhold) {
@@ -189,6 +190,7 @@ impl Matrix {
                 Ok([transmitted + (departed - due), arrived])
             })
         };
+
         for (tap, verdict) in self.taps.iter().zip(verdicts) {
             if verdict == TapVerdict::Track {
                 tap.delivers_at(passage.as_ref().map_or(now, |[_, due]| *due));

@@ -60,13 +60,16 @@ pub(super) fn alter(packet: &mut [u8], bit: u32) -> bool {
     if payload_at < checksum_at + 2 || payload_at >= segment.len() {
         return false;
     }
+
     let old_sum = word(segment, checksum_at);
     let flipped = payload_at + flip(&mut segment[payload_at..], bit);
+
     // Checksum words are aligned to the start of the segment, and a final odd byte is padded with
     // zero.
     let word_at = flipped & !1;
     let mask = 1_u16 << (bit % 8) << if flipped == word_at { 8 } else { 0 };
     let new = word(segment, word_at);
+
     // In UDP, a checksum of 0 means "none", and a computed 0 is sent as 0xffff.
     if protocol == UDP && old_sum == 0 {
         return true;

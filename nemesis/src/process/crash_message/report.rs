@@ -114,7 +114,7 @@ pub(super) struct Log<'a> {
     pub(super) lines: Vec<Line<'a>>,
     /// The same lines as they were printed.
     printed: Vec<&'a str>,
-    /// Whether the process has exited. If not, it goes on logging after a report.
+    /// Whether the process has exited. If not, it continues to log after a report.
     pub(super) has_exited: bool,
 }
 

@@ -8,7 +8,7 @@ use super::{
 
 /// The line before and after the report of a data race.
 const RULER: &str = "==================";
-/// The number of lines after the summary in which AddressSanitizer says that it aborts.
+/// The number of lines after the summary in which AddressSanitizer reports that it aborts.
 const APPENDIX_LINES_MAX: usize = 50;
 /// Parts of the paths of the sanitizers' runtimes and of the C library.
 const LIBRARY_PATHS: [&str; 6] = [
@@ -95,7 +95,7 @@ pub(super) fn read_go_race(log: &Log<'_>, at: usize) -> Option<Report> {
     })
 }
 
-/// Returns the fatality of a report after which a program continues, unless an option says not to.
+/// Returns the fatality of a report after which a program continues, unless an option stops it.
 fn if_last(from: usize) -> Fatality {
     Fatality::IfLast {
         from,
