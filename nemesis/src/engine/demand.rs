@@ -82,7 +82,7 @@ pub(super) fn must_serve(
     } in &harmful
     {
         match (&fault.action, fault.class()) {
-            (ActionSpec::Chase(_) | ActionSpec::Stall(_), _) => return false,
+            (action, _) if action.may_block_any_majority() => return false,
             (_, Partition) => cut.extend(edges),
             (_, Kill | Pause | PowerLoss | Stop) => down.extend(nodes),
             // The quorums are those of the original members, so they do not describe a changed

@@ -10,7 +10,7 @@
 use crate::evidence::Evidence;
 use ordeal_nemesis::internal::Step;
 use ordeal_nemesis::internal::{
-    ActionSpec, Confirmation, FaultEffect, FaultKind, FaultReport, Topology,
+    Confirmation, FaultEffect, FaultKind, FaultReport, Topology,
 };
 use ordeal_nemesis::scenario::Condition;
 use ordeal_nemesis::{Edge, Node};
@@ -107,12 +107,8 @@ pub(super) fn confirmed(
 
 /// Returns true if the cluster should serve clients despite the `active` faults.
 fn leaves_majority(active: &[&FaultReport], cluster: &Topology) -> bool {
-    // A chase leaves a majority connected, but deposes each leader before it can serve.
-    // A leader with a stalled thread may remain the leader without serving.
-    let prevents_service = |record: &&FaultReport| {
-        let action = &record.planned.fault.action;
-        matches!(action, ActionSpec::Chase(_) | ActionSpec::Stall(_))
-    };
+    let prevents_service =
+        |record: &&FaultReport| record.planned.fault.action.may_block_any_majority();
     if active.iter().any(prevents_service) {
         return false;
     }

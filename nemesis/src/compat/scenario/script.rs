@@ -43,8 +43,8 @@ impl Script {
     }
 
     /// Returns the step number and the maximum number of destroyed disks for each step that may
-    /// destroy any. A node that steps list by its number counts once. Other targets count each
-    /// time, because their nodes are not known in advance.
+    /// destroy any. A node that steps list by its number, or by the name of one `let`, counts once.
+    /// Other targets count each time, because their nodes are not known in advance.
     pub fn destroys(&self, count: u16) -> Vec<(usize, usize)> {
         self.current()
             .destroys_in(&uniform(count), Topology::DEFAULT_ROLE)
