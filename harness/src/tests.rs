@@ -67,6 +67,7 @@ pub(crate) fn record(fault: &str, window_ns: (u64, u64)) -> FaultReport {
         met_by: Vec::new(),
         began_ns: None,
         clock_usage: Default::default(),
+        was_needless: false,
     }
 }
 

@@ -27,7 +27,6 @@ pub use crate::{
     event_kind::EventKind,
     fault::{
         ActionSpec, FaultKind,
-        admin::injection::NOTHING_TO_SNAPSHOT,
         admin::proposal::Proposal,
         chase::Chase,
         declared::{CustomFault, VersionChange},

@@ -108,6 +108,7 @@ fn records(planned: &[ScheduledFault], events: &[FaultUpdate]) -> Vec<FaultRepor
             met_by: Vec::new(),
             began_ns: None,
             clock_usage: Default::default(),
+            was_needless: false,
         })
     };
     planned.iter().filter_map(record).collect()

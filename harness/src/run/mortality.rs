@@ -49,6 +49,7 @@ impl Mortality {
             met_by: Vec::new(),
             began_ns: None,
             clock_usage: Default::default(),
+            was_needless: false,
         };
         self.faults.insert(update.fault, report);
     }

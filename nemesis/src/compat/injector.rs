@@ -194,6 +194,7 @@ impl From<FaultRecord> for FaultReport {
             met_by: record.met_by,
             began_ns: None,
             clock_usage: Default::default(),
+            was_needless: false,
         }
     }
 }

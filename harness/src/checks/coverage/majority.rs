@@ -9,9 +9,7 @@
 
 use crate::evidence::Evidence;
 use ordeal_nemesis::internal::Step;
-use ordeal_nemesis::internal::{
-    Confirmation, FaultEffect, FaultKind, FaultReport, Topology,
-};
+use ordeal_nemesis::internal::{Confirmation, FaultEffect, FaultKind, FaultReport, Topology};
 use ordeal_nemesis::scenario::Condition;
 use ordeal_nemesis::{Edge, Node};
 use std::collections::BTreeSet;

@@ -5,7 +5,7 @@ use crate::plan::{Faults, Plan};
 use crate::target::parts::Status;
 use ordeal_nemesis::{FaultClass, Node};
 
-use ordeal_nemesis::internal::{FaultEffect, FaultReport, NOTHING_TO_SNAPSHOT};
+use ordeal_nemesis::internal::{FaultEffect, FaultReport};
 use ordeal_nemesis::planner::internal::{Burst, declared_bursts, sequence};
 
 /// The longest time that the faults may take, in milliseconds.
@@ -60,7 +60,7 @@ pub(super) fn result(report: &FaultReport) -> InspectionResult {
         result: match &report.effect {
             FaultEffect::Installed(confirmation) if report.healed => Ok(confirmation.to_string()),
             // No client writes during these faults, so a periodic snapshot can come first.
-            FaultEffect::NoEffect(reason) if reason == NOTHING_TO_SNAPSHOT => {
+            FaultEffect::NoEffect(reason) if report.was_needless => {
                 Ok(format!("accepted but not confirmed, because {reason}"))
             }
             other => Err(other.to_string()),

@@ -104,6 +104,7 @@ impl<'scope> RunningFault<'scope> {
             met_by: Vec::new(),
             began_ns: None,
             clock_usage: Default::default(),
+            was_needless: false,
         });
 
         if let Some((from, to)) = report.window_ns {

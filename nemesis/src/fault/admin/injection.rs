@@ -13,9 +13,6 @@ use crate::{
     text::{joined, spaced},
 };
 
-/// The reason why a snapshot has no effect if the node has just taken one automatically.
-pub const NOTHING_TO_SNAPSHOT: &str = "the latest snapshot already covered every applied entry";
-
 pub(crate) fn inject(pending: Injection<'_, Pending>, fault: &AdminFault) -> FaultResult {
     match fault {
         AdminFault::Transfer { to, asked } => leadership::transfer(pending, *to, *asked),
@@ -40,8 +37,12 @@ fn compact_logs(pending: Injection<'_, Pending>, mut commands: Vec<AdminCommand>
     let results = each(nodes, |node| compact_log(admin, node, &commands));
 
     let reports_logs = results.done.iter().any(LogChange::has_indexes);
-    let effect = if reports_logs || !results.errors.is_empty() {
-        log_effect(results, commands == [AdminCommand::Snapshot])
+    let is_only_snapshot = commands == [AdminCommand::Snapshot];
+    let effect = if reports_logs && is_only_snapshot && had_nothing_to_snapshot(&results) {
+        active.record_needless();
+        FaultEffect::NoEffect("the latest snapshot already covered every applied entry".to_owned())
+    } else if reports_logs || !results.errors.is_empty() {
+        log_effect(results)
     } else {
         // The target does not report its log, so its acknowledgment is the only evidence.
         let nodes = nodes.iter().map(|node| (*node, String::new())).collect();
@@ -94,10 +95,15 @@ fn compact_log(
     })
 }
 
-fn log_effect(results: NodeResults<LogChange, AdminError>, is_only_snapshot: bool) -> FaultEffect {
+/// Returns true if every node accepted the command, but had just taken a snapshot automatically.
+fn had_nothing_to_snapshot(results: &NodeResults<LogChange, AdminError>) -> bool {
+    let was_idle = |log: &LogChange| log.was_up_to_date && !log.has_moved();
+    results.errors.is_empty() && results.done.iter().all(was_idle)
+}
+
+fn log_effect(results: NodeResults<LogChange, AdminError>) -> FaultEffect {
     let NodeResults { done: logs, errors } = results;
     let has_moved = logs.iter().any(LogChange::has_moved);
-    let was_needless = is_only_snapshot && logs.iter().all(|log| log.was_up_to_date);
 
     let reason = joined(&errors, "; ");
     let proof = Confirmation::Logs {
@@ -106,7 +112,6 @@ fn log_effect(results: NodeResults<LogChange, AdminError>, is_only_snapshot: boo
     match (has_moved, errors.is_empty()) {
         (true, true) => FaultEffect::Installed(proof),
         (true, false) => FaultEffect::Indeterminate(format!("{proof}; {reason}")),
-        (false, true) if was_needless => FaultEffect::NoEffect(NOTHING_TO_SNAPSHOT.to_owned()),
         (false, true) => FaultEffect::NoEffect("no snapshot or log index changed".to_owned()),
         (false, false) if errors.iter().all(AdminError::is_refusal) => {
             FaultEffect::NoEffect(reason)

@@ -50,6 +50,7 @@ mod tests {
                 met_by: Vec::new(),
                 began_ns: None,
                 clock_usage: ClockUsage::default(),
+                was_needless: false,
             };
             let expected = end.map(|end| end * SECOND);
             assert_eq!(report.backward_step_end_ns(), expected, "{fault}");

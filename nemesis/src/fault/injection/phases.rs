@@ -148,6 +148,11 @@ impl<'a> Injection<'a, Active> {
     pub(crate) fn record_clock_usage(&mut self, usage: ClockUsage) {
         self.recorder.clock_usage = usage;
     }
+
+    /// Records that the nodes were already in the state that the fault orders.
+    pub(crate) fn record_needless(&mut self) {
+        self.recorder.was_needless = true;
+    }
 }
 
 impl Injection<'_, Healing> {

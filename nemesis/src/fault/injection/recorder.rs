@@ -24,6 +24,7 @@ pub(super) struct Recorder {
     pub(super) origin: Origin,
     pub(super) hits: Hits,
     pub(super) clock_usage: ClockUsage,
+    pub(super) was_needless: bool,
     nodes: Vec<Node>,
     edges: Vec<Edge>,
     /// The time of the first `injecting` event.
@@ -152,6 +153,7 @@ impl Recorder {
             began_ns: self.began_ns.filter(|_| !met_by.is_empty()),
             met_by,
             clock_usage: self.clock_usage,
+            was_needless: self.was_needless,
         }
     }
 

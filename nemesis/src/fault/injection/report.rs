@@ -84,6 +84,9 @@ pub struct FaultReport {
     /// For a clock fault, how the nodes used their clocks.
     #[serde(default, skip_serializing_if = "ClockUsage::is_empty")]
     pub clock_usage: ClockUsage,
+    /// Whether the fault had no effect because the nodes were already in the state that it orders.
+    #[serde(skip)]
+    pub was_needless: bool,
 }
 
 impl FaultReport {
