@@ -36,7 +36,7 @@ use crate::config::names::{self, UnknownName};
 use crate::config::version;
 use crate::evidence::resolve_plan;
 use crate::failure::Failure;
-use crate::plan::{Draft, NO_WORKLOAD, PlanError};
+use crate::plan::{Draft, NO_WORKLOAD, PlanError, complete_nemesis, read_named_files};
 use crate::store::confined;
 use crate::target::{Targets, system};
 use clap::builder::{PossibleValue, TypedValueParser};
@@ -386,7 +386,7 @@ impl RunArgs {
         {
             *name = names::meant("workload", name, names::workloads())?.to_owned();
         }
-        draft.complete_nemesis(self.plan.as_deref())?;
+        complete_nemesis(draft, self.plan.as_deref())?;
         // Without `--target`, the plan file may name any target, and it has not been read yet.
         let is_selected = |name: &str| draft.target.as_deref().is_none_or(|target| target == name);
         let selected = targets.iter().filter(|target| is_selected(target.name()));
@@ -408,7 +408,7 @@ impl RunArgs {
         if self.pause_on_violation {
             draft.stop_on_violation = Some(true);
         }
-        draft.read_files()?;
+        read_named_files(&mut draft)?;
         Ok(draft)
     }
 }

@@ -24,10 +24,9 @@ mod replay;
 mod shard;
 mod shrink;
 mod summary;
-mod trend;
 
 pub(crate) use child::{
-    ChildOptions, ChildRun, claim, earlier_violation, no_verdict, not_started, run,
+    CheckedChild, ChildOptions, ChildRun, claim, earlier_violation, no_verdict, not_started, run,
 };
 pub(crate) use directory::{
     CASES, FILE, JOURNAL, REPORTS, SKIPPED, STATE, State, StoredCampaign, archive, earlier,
@@ -42,8 +41,7 @@ pub(crate) use rate::Rate;
 pub(crate) use regressions::regression_cases;
 pub(crate) use replay::{Replays, Tally};
 pub(crate) use shard::Shard;
-pub(crate) use shrink::{PlannedFault, Shrink, Suspect, played_twice, promising_plans};
+pub(crate) use shrink::{PlannedFault, Shrink, Start, Suspect, played_twice, promising_plans};
 #[cfg(test)]
 pub(crate) use summary::tests::sample;
-pub(crate) use summary::{Combination, Group, Summary};
-pub(crate) use trend::{Absence, Trend};
+pub(crate) use summary::{Absence, Combination, ExcuseCount, Group, Summary, Trend};

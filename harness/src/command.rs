@@ -47,11 +47,12 @@ pub(crate) fn main(
     targets: &Targets,
     provider: Option<&Arc<dyn Provider>>,
 ) -> ExitCode {
-    // `git bisect run` would take the usual code of a usage error for a bad commit.
+    // `git bisect run` would interpret the default code of a usage error as a bad commit.
     let rejection = |exit: Exit| match exit {
         Exit::Usage if args.iter().any(|arg| arg == "--bisect") => replay::ABORT_BISECTION,
         _ => exit.code(),
     };
+
     let mut command = match Cli::try_parse_from(args) {
         Ok(cli) => cli.command,
         Err(mut error) => {
@@ -76,10 +77,11 @@ fn report_clap_error(error: &clap::Error, args: &[OsString]) -> Exit {
     let is_printable = |arg: &OsString| printable::is_printable(&arg.to_string_lossy());
     if args.iter().all(is_printable) {
         // This uses color if the terminal supports it. A failure to print cannot be reported.
-        drop(error.print());
+        let _ = error.print();
     } else {
         console::print_error_line(error.render().to_string().trim_end());
     }
+
     if is_requested {
         Exit::Valid
     } else {

@@ -44,11 +44,12 @@ pub(crate) fn check_run(
 ) -> Result<CheckedRun, Failure> {
     let start = Instant::now();
     let probe = workload.probes(0);
-    let generator_status = || {
-        let error = workload.error().map(CustomError::Program);
-        error.map_or(Ok(()), Err)
+    let check_generator = || match workload.error() {
+        Some(error) => Err(CustomError::Program(error)),
+        None => Ok(()),
     };
-    generator_status()?;
+    check_generator()?;
+
     let history: History<'_> = &|| {
         // Return the memory of the previous pass to the OS, which matters for long histories.
         release_free_memory();
@@ -59,6 +60,7 @@ pub(crate) fn check_run(
         Some(custom) => WorkloadResults::new(Checks::of_run(custom, history()?, budget)?),
         None => checks::check_history(evidence, history, workload, budget)?,
     };
+
     let input = Input {
         evidence,
         history,
@@ -69,8 +71,9 @@ pub(crate) fn check_run(
     };
     let mut verdict = checks::verdict(run, &input)?;
     identify_findings(&mut verdict, evidence, &evidence.record.known);
-    // The coverage checks sample the generator.
-    generator_status()?;
+
+    // The coverage checks sample the generator, so it may have failed since.
+    check_generator()?;
     verdict.timing.checking_ms = millis(start.elapsed());
     Ok(CheckedRun {
         verdict,
@@ -109,8 +112,8 @@ fn has_line(logs: &NodeLogs, pattern: &str, time: Option<Time>) -> bool {
     logs.has_line(pattern, &during)
 }
 
-/// Like [`open_with_verdict`], and also identifies the findings of a verdict that an older version
-/// stored without them.
+/// Reads the run at `path` and its verdict, as [`open_with_verdict`] does. Also identifies the
+/// findings of a verdict that an older version stored without them.
 ///
 /// # Errors
 /// If `path` is not a finished run, or its history cannot be read.
@@ -138,7 +141,7 @@ pub(crate) fn identify_stored_findings(
 /// Reads the counts of all nodes, if the plan measures them. The sum over only some nodes would be
 /// misleading.
 fn message_counts(evidence: &Evidence) -> Option<Vec<MessageCounts>> {
-    evidence.plan.measurements()?;
+    evidence.plan.clients.measurements()?;
     let counts = |node: Node| {
         let name = format!("nodes/{node}/{MESSAGES_FILE}");
         let path = confined::inside(evidence.history.directory(), name).ok()?;
@@ -158,7 +161,7 @@ pub(crate) fn open_with_verdict(path: &Path) -> Result<(StoredRun, Verdict), Fai
     let opened = Evidence::open(path)?;
     let verdict = match &opened.verdict {
         Some(verdict) => verdict.clone(),
-        // Its programs may be run only after approval.
+        // The programs of a custom workload may be run only after approval.
         None if !opened.evidence.plan.capabilities().has_built_in_operations => {
             return Err(Failure::harness(format!(
                 "run {} has no verdict, and computing one would execute the programs of its \

@@ -22,7 +22,7 @@ pub(crate) use record::{
 
 use crate::failure::Failure;
 use crate::output::printable;
-use crate::plan::Plan;
+use crate::plan::{Plan, read_stored};
 use crate::store::{HistoryFile, RunDirectory, confined};
 use crate::verdict::Verdict;
 use ordeal_checker::history::Time;
@@ -38,11 +38,11 @@ pub(crate) struct Evidence {
     pub(crate) history: HistoryFile,
     /// The events of the scenario's steps, if the plan has a scenario.
     pub(crate) steps: Vec<StepEvent>,
-    /// The fault and the time of each other line of `faults.jsonl`.
+    /// The fault id and the time of each fault event in `faults.jsonl`.
     pub(crate) fault_times: Vec<(u32, Time)>,
     /// The changes in each node's role and term.
     pub(crate) cluster: Vec<Observation>,
-    /// The same within each shard.
+    /// The changes in each node's role and term within each shard.
     pub(crate) shards: Vec<Observation>,
     /// The evidence from inside the nodes.
     pub(crate) events: Vec<NodeEvent>,
@@ -64,14 +64,14 @@ pub(crate) struct StoredRun {
     pub(crate) is_complete: bool,
 }
 
-/// The places of a run, relative to a directory that the user names.
-const RUN_PLACES: [&str; 3] = ["", "latest", "runs/latest"];
+/// The possible locations of a run, relative to a directory that the user names.
+const RUN_LOCATIONS: [&str; 3] = ["", "latest", "runs/latest"];
 
 /// Returns the directories that `path` may refer to as a run: itself, or the latest run below it in
 /// ordeal's or Jepsen's layout. Links that lead elsewhere are left out.
 pub(crate) fn run_candidates(path: &Path) -> Vec<PathBuf> {
-    let places = RUN_PLACES.map(|place| confined::inside(path, place));
-    places.into_iter().flatten().collect()
+    let locations = RUN_LOCATIONS.map(|location| confined::inside(path, location));
+    locations.into_iter().flatten().collect()
 }
 
 /// Resolves `path` to a run directory, preferring the first candidate whose run has finished. The
@@ -108,20 +108,19 @@ impl Evidence {
     /// # Errors
     /// If `path` is not a run directory, the run has not finished, or a file is malformed.
     pub(crate) fn open(path: &Path) -> Result<StoredRun, Failure> {
-        let no_run = || {
-            let path = printable::path(path);
-            Failure::usage(format!(
-                "{path} is not a run directory: it has no plan.toml"
-            ))
-        };
         let Some(path) = resolve_run(path) else {
             // If a link that leads elsewhere was left out, report that instead.
-            for place in RUN_PLACES {
-                confined::inside(path, place)?;
+            for location in RUN_LOCATIONS {
+                confined::inside(path, location)?;
             }
-            return Err(no_run());
+            let path = printable::path(path);
+            return Err(Failure::usage(format!(
+                "{path} is not a run directory: it has no plan.toml"
+            )));
         };
-        // The history is opened only later, when an error would count as a failure of the harness.
+
+        // Check the history's path now. When the file is opened later, an error would count as a
+        // failure of the harness.
         confined::inside(&path, "history.jsonl")?;
         let unfinished = || {
             Failure::usage(format!(
@@ -133,11 +132,13 @@ impl Evidence {
         if !is_finished(&path) {
             return Err(unfinished());
         }
+
         let directory = RunDirectory::existing(path.clone());
-        let plan = Plan::stored(&path.join("plan.toml"))?;
+        let plan = read_stored(&path.join("plan.toml"))?;
         let (faults, steps) = FaultLine::split(lines::all(&path.join("faults.jsonl"))?);
         let verdict: Option<Verdict> = read_json(&path.join("verdict.json"))?;
         let record: Option<RunRecord> = read_json(&path.join(RECORD_FILE))?;
+
         let is_complete = record.is_some();
         let record = match (record, &verdict) {
             (Some(record), _) => record.check_format(&path)?,
@@ -146,6 +147,7 @@ impl Evidence {
             }
             (None, None) => return Err(unfinished()),
         };
+
         let evidence = Evidence {
             history: HistoryFile::of(&directory, record.events),
             steps,

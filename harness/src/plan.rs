@@ -4,92 +4,119 @@
 //!   flags ──────▶ Draft ─┐
 //!                        ├─ Draft::or ─▶ Draft ─ validate ─▶ Plan ─▶ ResolvedPlan ─▶ plan.toml
 //!   plan file ──▶ Draft ─┘                          │
-//!                                                   └ generates the fault schedule from the seed
+//!                                                   └ generates the faults from the seed
 //! ```
 //!
-//! A plan lists every fault, so a stored plan injects the same faults even if a later version of
-//! the planner would generate different ones.
+//! A [`Plan`] consists of sections, each of which answers the questions about its own settings.
+//! `Plan` itself answers only those that involve several sections. Other types do the rest:
 //!
-//! A campaign identifies each run by a hash of its stored plan.
+//! | job | modules |
+//! |---|---|
+//! | the sections | `cluster`, `backends`, `clients`, `phases`, `injection`, `checks`, `faults` |
+//! | read and merge the user's settings | `draft`, `files`, `layer`, `recipe` |
+//! | check them, and fill in the defaults | `validation` |
+//! | generate a schedule, or pack episodes | `generation` |
+//! | decide which faults are possible | `site_limits`, `fault_support` |
+//! | derive another plan | `adaptation`, `pace`, `variants`, `session` |
+//! | derive facts for the run | `capabilities`, `worker`, `external` |
+//! | store and print a plan | `stored`, `resolved`, `header` |
+//!
+//! A plan lists every fault, so a stored plan injects the same faults even if a later version of
+//! the planner would generate different ones. A campaign identifies each run by a hash of its
+//! stored plan.
 
+mod adaptation;
+mod backends;
 mod capabilities;
-mod closing;
-mod count;
-mod disk;
+mod checks;
+mod clients;
+mod cluster;
 mod draft;
-mod episodes;
+mod embedded;
 mod error;
 mod external;
+mod fault_support;
 mod faults;
-mod generated;
+mod files;
 mod generation;
-mod guarantees;
 mod header;
+mod injection;
 mod layer;
-mod layout;
 mod library;
 mod nemeses;
+mod nemesis_flag;
 mod pace;
-mod protocol_events;
+mod phases;
 mod recipe;
 mod resolved;
-mod sandbox;
 mod scenario;
-mod schedule;
 mod session;
-mod settings;
-mod size;
+mod site_limits;
 mod stored;
 mod themes;
-mod timing;
 mod validation;
+mod variants;
 mod variation;
 mod worker;
-mod workload;
 
+pub(crate) use adaptation::MachineAdapter;
+pub(crate) use backends::{BackendChoices, DiskSetting, SandboxSetting};
 pub(crate) use capabilities::Capabilities;
-pub(crate) use closing::ClosingSteps;
-pub(crate) use disk::DiskSetting;
-pub(crate) use draft::{Draft, is_blank, read};
+pub(crate) use clients::{Measurable, NO_WORKLOAD, components};
+pub(crate) use draft::Draft;
 pub(crate) use error::PlanError;
-pub(crate) use faults::Faults;
-pub(crate) use guarantees::components;
-pub(crate) use layer::over;
+pub(crate) use external::ExternalFaults;
+pub(crate) use faults::{FaultSource, Faults, Pacing};
+pub(crate) use files::{is_blank, read, read_named_files, read_workload};
+pub(crate) use generation::FaultGenerator;
+pub(crate) use layer::{Validated, validate_with_flags};
 #[cfg(test)]
 use library::SCENARIOS;
 pub(crate) use library::{is_built_in, scenario, summaries};
-pub(crate) use pace::{Measurable, Measurement};
-pub(crate) use resolved::{BackendChoices, ResolvedPlan};
-pub(crate) use sandbox::SandboxSetting;
-pub(crate) use session::{Journal, session};
+pub(crate) use nemesis_flag::complete_nemesis;
+pub(crate) use pace::{Measurement, Pace};
+pub(crate) use phases::ClosingSteps;
+pub(crate) use resolved::ResolvedPlan;
+pub(crate) use session::{Journal, SessionPlanner, session};
+pub(crate) use stored::{PlanFile, read_backend_choices, read_stored};
 pub(crate) use themes::{THEMES, built_in_themes};
-pub(crate) use worker::Worker;
-pub(crate) use workload::{NO_WORKLOAD, read_workload};
+pub(crate) use validation::{can_be_run, validate};
+pub(crate) use variants::Variants;
+pub(crate) use worker::{Worker, Workers};
 
-use self::settings::{
-    BackendSettings, CheckSettings, ClientSettings, ClusterSettings, InjectionSettings,
-    PhaseSettings,
-};
-use crate::custom::{self, OperationKinds};
 use crate::maelstrom;
+use crate::output::node_names::NodeNames;
 use crate::target::parts::Parts;
-use crate::target::{System, Targets, uses_quorums};
-use ordeal_nemesis::internal::{ClusterModel, FaultKind, FaultPlan, ScheduledFault, Topology};
+use crate::target::system::Role;
+use crate::target::{Raft, System, Target as _, Targets};
+use backends::BackendSettings;
+use checks::CheckSettings;
+use clients::ClientSettings;
+use cluster::ClusterSettings;
+use injection::InjectionSettings;
+use ordeal_nemesis::Node;
+use ordeal_nemesis::disk::DEFAULT_CAPACITY;
+use ordeal_nemesis::internal::{FaultKind, FaultPlan, Forecast, ScheduledFault};
+use ordeal_nemesis::planner::Nemesis;
 use ordeal_workloads::mix::RequestSettings;
 use ordeal_workloads::workload::Workload;
+use phases::PhaseSettings;
 use serde::Deserialize;
+use site_limits::SiteLimits;
 use std::borrow::Cow;
-use std::collections::BTreeMap;
-use std::path::Path;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 /// The version of the plan format.
 pub(crate) const FORMAT: u32 = 1;
 
-/// The complete configuration of a run. [`Draft::validate`] creates one, and [`Plan::stored`] reads
-/// one back.
+/// The fewest themes of which each can take less than a quarter of a run.
+const SHARING_THEMES_MIN: usize = 5;
+
+/// The complete configuration of a run. [`validate`] creates one, and [`read_stored`] reads one
+/// back.
 #[derive(Clone, Debug, PartialEq, Deserialize)]
-#[serde(from = "layout::PlanFile")]
+#[serde(from = "PlanFile")]
 #[non_exhaustive]
 pub(crate) struct Plan {
     /// The version of the plan format.
@@ -106,23 +133,44 @@ pub(crate) struct Plan {
 }
 
 impl Plan {
+    /// Serializes the plan in its stored form.
+    pub(crate) fn to_toml(&self) -> String {
+        PlanFile::of(self).to_toml()
+    }
+
+    // The target and the workload.
+
+    /// Derives the capabilities. They are not cached, because callers may change a plan's fields.
+    pub(crate) fn capabilities(&self) -> Capabilities {
+        Capabilities::of(&self.cluster, &self.clients)
+    }
+
+    /// Returns the target under test.
+    pub(crate) fn resolve_target(&self, targets: &Targets) -> Parts {
+        let Some(description) = &self.cluster.system else {
+            let target = targets.get(&self.cluster.target);
+            let target = target.expect("a validated plan names a known target");
+            return target.clone().into();
+        };
+
+        let system = System::new(description.clone(), &self.cluster.options);
+        let system = Arc::new(system.expect("a validated plan has a valid description"));
+        let parts = Parts {
+            target: system.clone(),
+            programs: system.clone(),
+            driver: system,
+        };
+
+        let Some(test) = &self.clients.maelstrom else {
+            return parts;
+        };
+        let has_faults = !self.possible_faults().faults.is_empty();
+        maelstrom::with_hub(parts, test, self.cluster.nodes, self.seed, has_faults)
+    }
+
     /// Creates the workload that the plan's clients run.
     pub(crate) fn load(&self) -> Box<dyn Workload> {
-        if let Some(definition) = &self.clients.custom {
-            return custom::load(definition);
-        }
-        let settings = self.request_settings();
-        let writers = match self.clients.concurrency {
-            0 => self.clients.long_timeout_clients,
-            standard => standard,
-        };
-        if let Some(test) = &self.clients.maelstrom {
-            return maelstrom::load(test, writers, settings);
-        }
-        match &self.clients.mix {
-            Some(mix) => mix.build_with(writers, settings),
-            None => self.clients.workload.build_with(writers, settings),
-        }
+        self.clients.load(self.request_settings())
     }
 
     /// Returns the settings that select the requests of the workload.
@@ -147,64 +195,7 @@ impl Plan {
         custom.map_or(self.clients.workload.as_str(), |custom| &custom.name)
     }
 
-    /// Returns the meaning of the workload's operation names.
-    pub(crate) fn kinds(&self) -> OperationKinds {
-        OperationKinds::of(self.clients.custom.as_ref())
-    }
-
-    /// Returns the target under test.
-    pub(crate) fn resolve_target(&self, targets: &Targets) -> Parts {
-        match &self.cluster.system {
-            None => targets
-                .get(&self.cluster.target)
-                .expect("a validated plan names a known target")
-                .clone()
-                .into(),
-            Some(system) => {
-                let system = System::new(system.clone(), &self.cluster.options);
-                let system = Arc::new(system.expect("a validated plan has a valid description"));
-                let parts = Parts {
-                    target: system.clone(),
-                    programs: system.clone(),
-                    driver: system,
-                };
-                let Some(test) = &self.clients.maelstrom else {
-                    return parts;
-                };
-                let has_faults = !self.possible_faults().faults.is_empty();
-                maelstrom::with_hub(parts, test, self.cluster.nodes, self.seed, has_faults)
-            }
-        }
-    }
-
-    /// Returns the path of the `target.toml` that the user named, if the target comes from one.
-    pub(crate) fn target_file(&self) -> Option<&Path> {
-        self.cluster.system.as_ref()?.source.as_deref()
-    }
-
-    /// Returns the roles of the plan's nodes.
-    pub(crate) fn topology(&self) -> Topology {
-        match &self.cluster.system {
-            Some(system) => system.topology(self.cluster.nodes),
-            None if self.is_bundled() && uses_quorums(&self.cluster.node_flags) => {
-                Topology::leaderless(self.cluster.nodes)
-            }
-            None => Topology::uniform(self.cluster.nodes),
-        }
-    }
-
-    /// Returns the topology, and the faults that the target's description declares.
-    pub(crate) fn model(&self) -> ClusterModel {
-        match &self.cluster.system {
-            Some(system) => system.model(self.cluster.nodes),
-            None => ClusterModel::new(self.topology()),
-        }
-    }
-
-    /// Returns the name of the scenario if there is one, and of the nemesis otherwise.
-    pub(crate) fn nemesis_name(&self) -> String {
-        self.faults.name(self)
-    }
+    // The nodes.
 
     /// Returns the number of nodes to start: the initial cluster, plus the spares that membership
     /// changes add to it.
@@ -212,32 +203,57 @@ impl Plan {
         self.cluster.nodes + self.possible_faults().spares(self.cluster.nodes)
     }
 
+    /// Returns the names by which the nodes know each other.
+    pub(crate) fn node_names(&self) -> NodeNames {
+        let nodes = Node::first(self.cluster.nodes);
+        let ids = self
+            .clients
+            .maelstrom
+            .as_ref()
+            .map(|test| nodes.map(|node| test.id(node)).collect());
+        NodeNames::new(ids.unwrap_or_default())
+    }
+
+    /// Returns the nodes that run in a root file system of their own, with their roles.
+    pub(crate) fn containers(&self) -> Vec<(Node, Role)> {
+        let topology = self.cluster.topology();
+        let roles = self.cluster.declared_roles();
+        let mut containers = Vec::new();
+        for role in roles.iter().filter(|role| role.image.is_some()) {
+            let nodes = Node::first(self.processes());
+            let nodes = nodes.filter(|node| topology.role_of(*node).name == role.name);
+            containers.extend(nodes.map(|node| (node, role.clone())));
+        }
+        containers
+    }
+
+    /// Returns the nodes that are declared to report protocol events, including spares.
+    pub(crate) fn reporting_nodes(&self) -> Vec<Node> {
+        self.cluster.reporting_nodes(self.processes())
+    }
+
+    // The faults.
+
+    /// Returns the name of the scenario if there is one, and of the nemesis otherwise.
+    pub(crate) fn nemesis_name(&self) -> String {
+        match &self.faults {
+            Faults::Scenario(scenario) => scenario.name.clone(),
+            _ => self.injection.nemesis.to_string(),
+        }
+    }
+
     /// Returns the planned faults. For a scenario or episodes, returns the possible faults, with
     /// example nodes for the variables that are bound only at run time.
     pub(crate) fn possible_faults(&self) -> Cow<'_, FaultPlan> {
-        self.faults.possible(self)
-    }
-
-    /// Returns the plan with only the fault `planned`.
-    pub(crate) fn with_only_fault(&self, planned: ScheduledFault) -> Plan {
-        let mut plan = self.clone();
-        plan.faults = Faults::Schedule(FaultPlan {
-            faults: vec![planned],
-        });
-        plan.injection.timing.await_elections = true;
-        plan.injection.timing.await_recovery = false;
-        plan
-    }
-
-    /// Returns true if the plan passes the validation of a plan file.
-    pub(crate) fn can_be_run(&self, targets: &Targets) -> bool {
-        let draft: Result<Draft, _> = toml::from_str(&self.to_toml());
-        draft.is_ok_and(|draft| draft.validate(targets, || self.seed).is_ok())
-    }
-
-    /// Returns true if any planned fault changes a node's clock.
-    pub(crate) fn sets_clocks(&self) -> bool {
-        self.classes().contains_key(&FaultKind::Clock)
+        match &self.faults {
+            Faults::Schedule(schedule) => Cow::Borrowed(schedule),
+            Faults::Episodes(episodes) => Cow::Borrowed(&episodes.possible),
+            Faults::Scenario(scenario) => Cow::Owned(scenario.possible(&self.cluster.model())),
+            Faults::Session(session) => {
+                let excluded = &self.injection.excluded_faults;
+                Cow::Owned(session.possible(excluded, SiteLimits::of(self)))
+            }
+        }
     }
 
     /// Returns the number of planned faults in each class.
@@ -247,5 +263,283 @@ impl Plan {
             *classes.entry(fault.class()).or_default() += 1;
         }
         classes
+    }
+
+    /// Returns true if any planned fault changes a node's clock.
+    pub(crate) fn sets_clocks(&self) -> bool {
+        self.classes().contains_key(&FaultKind::Clock)
+    }
+
+    /// Returns true if the run may do anything to an external cluster besides its workload.
+    pub(crate) fn has_external_faults(&self) -> bool {
+        if self.cluster.external().is_none() {
+            return false;
+        }
+        // The user's steps and a promotion may act on the cluster without injecting a fault.
+        self.faults.source() != FaultSource::Nemesis
+            || self.cluster.promote_after.is_some()
+            || !self.possible_faults().faults.is_empty()
+            || !self.phases.closing.is_empty()
+    }
+
+    /// Returns the first forecast of the episodes. Only those of a default run share its time.
+    pub(crate) fn forecast(&self) -> Forecast {
+        let episodes = self.faults.episodes();
+        let themes = BTreeSet::from_iter(episodes.iter().map(|episode| &episode.theme));
+        let has_shares =
+            self.injection.nemesis == Nemesis::Mixed && themes.len() >= SHARING_THEMES_MIN;
+
+        let estimates = episodes
+            .chunks(1)
+            .map(|episode| self.cluster.estimate(episode));
+        Forecast::new(estimates.collect(), has_shares)
+    }
+
+    /// Returns true if some fault targets the leader although the target does not report one.
+    /// Episodes announce no substitute.
+    fn needs_substitute_leader(&self, reports_leader: bool) -> bool {
+        let possible = self.possible_faults();
+        let targets_leader = possible
+            .faults
+            .iter()
+            .any(|planned| planned.fault.needs_leader());
+        targets_leader && !reports_leader && self.faults.pacing() != Pacing::Rounds
+    }
+
+    /// Describes which node substitutes for the leader, if the plan needs a substitute.
+    pub(crate) fn describe_substitute_leader(&self, reports_leader: bool) -> Option<String> {
+        if !self.needs_substitute_leader(reports_leader) {
+            return None;
+        }
+        let substitute = match self.cluster.fixed_primary() {
+            Some(primary) => self.node_names().of(primary),
+            None => "a different node every 5 s".to_owned(),
+        };
+        Some(format!(
+            "not reported; faults that target the leader use {substitute}"
+        ))
+    }
+
+    // The instruments that a run needs.
+
+    /// Returns true if the plan has a clock fault and permits the simulated disk, which is the only
+    /// one whose file times follow a node's clock.
+    pub(crate) fn wants_skewed_file_times(&self) -> bool {
+        self.backends.disk.permits_fuse() && self.sets_clocks()
+    }
+
+    /// Returns true if the nodes get the simulated disk on a machine that has it.
+    pub(crate) fn uses_fuse(&self) -> bool {
+        let affects_disks = |class| matches!(class, FaultKind::PowerLoss | FaultKind::Disk);
+        self.wants_skewed_file_times() || self.classes().into_keys().any(affects_disks)
+    }
+
+    /// Returns the capacity of each node's disk in bytes.
+    pub(crate) fn disk_bytes(&self) -> u64 {
+        let system = self.cluster.system.as_ref();
+        let declared = system.and_then(|system| system.disk_capacity);
+        let capacity = self.backends.disk_capacity.or(declared);
+        capacity.map_or(DEFAULT_CAPACITY, |capacity| capacity.0)
+    }
+
+    /// Returns true if the run checks that the voters change only on request.
+    pub(crate) fn watches_members(&self) -> bool {
+        let is_promised = match &self.cluster.system {
+            Some(system) => system.admin.manual_membership,
+            // Reading the bundled node's voters takes requests, so only plans that change them do.
+            None => {
+                self.cluster.target == Raft.name()
+                    && self
+                        .possible_faults()
+                        .classes()
+                        .contains(&FaultKind::Membership)
+            }
+        };
+        // A cluster that loses committed entries also loses committed changes.
+        is_promised && !self.injection.unsurvivable && self.cluster.external().is_none()
+    }
+
+    /// Returns true if the run looks for violations while it is in progress.
+    pub(crate) fn watches_for_violations(&self) -> bool {
+        self.phases.stop_on_violation || self.faults.source() == FaultSource::Prompt
+    }
+}
+
+// Temporary delegations, for the callers that do not use the sections and their types yet.
+
+pub(crate) struct FaultPolicy {
+    pub(crate) steps: ordeal_nemesis::internal::Policy,
+    pub(crate) has_fixed_times: bool,
+    pub(crate) is_timed: bool,
+    pub(crate) starts_spares_early: bool,
+    pub(crate) lists_each_fault: bool,
+    pub(crate) sets_pace: bool,
+    pub(crate) records_rounds: bool,
+    pub(crate) requires_failover: bool,
+    pub(crate) requires_data_failover: bool,
+    pub(crate) requires_every_step: bool,
+    pub(crate) reads_prompt: bool,
+    pub(crate) announces_elections: bool,
+}
+
+impl Faults {
+    pub(crate) fn policy(&self) -> FaultPolicy {
+        FaultPolicy {
+            steps: self.pacing().step_policy(),
+            has_fixed_times: self.pacing() == Pacing::Clock,
+            is_timed: self.fills_time(),
+            starts_spares_early: !self.has_automatic_classes(),
+            lists_each_fault: self.pacing() != Pacing::Rounds,
+            sets_pace: self.pacing() == Pacing::Rounds,
+            records_rounds: self.pacing() == Pacing::Rounds,
+            requires_failover: self.pacing() == Pacing::Clock,
+            requires_data_failover: self.requires_data_failover(),
+            requires_every_step: self.source() != FaultSource::Nemesis,
+            reads_prompt: self.source() == FaultSource::Prompt,
+            announces_elections: self.source() == FaultSource::Prompt,
+        }
+    }
+}
+
+impl BackendChoices {
+    pub(crate) fn stored(path: &std::path::Path) -> Result<Self, PlanError> {
+        read_backend_choices(path)
+    }
+}
+
+impl Plan {
+    pub(crate) fn stored(path: &std::path::Path) -> Result<Self, PlanError> {
+        read_stored(path)
+    }
+    pub(crate) fn topology(&self) -> ordeal_nemesis::internal::Topology {
+        self.cluster.topology()
+    }
+    pub(crate) fn model(&self) -> ordeal_nemesis::internal::ClusterModel {
+        self.cluster.model()
+    }
+    pub(crate) fn target_file(&self) -> Option<&std::path::Path> {
+        self.cluster.target_file()
+    }
+    pub(crate) fn external(&self) -> Option<&crate::target::system::External> {
+        self.cluster.external()
+    }
+    pub(crate) fn is_bundled(&self) -> bool {
+        self.cluster.is_bundled()
+    }
+    pub(crate) fn declared_roles(&self) -> Vec<Role> {
+        self.cluster.declared_roles()
+    }
+    pub(crate) fn declared_workloads(&self) -> Option<&[ordeal_workloads::WorkloadName]> {
+        self.cluster.declared_workloads()
+    }
+    pub(crate) fn log_patterns(&self) -> Option<&crate::target::system::Logs> {
+        self.cluster.log_patterns()
+    }
+    pub(crate) fn election_timeout(&self) -> std::time::Duration {
+        self.cluster.election_timeout()
+    }
+    pub(crate) fn withholds_event_file(&self) -> bool {
+        self.cluster.withholds_event_file()
+    }
+    pub(crate) fn unsupported_in(&self, group: &str) -> BTreeSet<ordeal_nemesis::FaultClass> {
+        self.cluster.unsupported_in(group)
+    }
+    pub(crate) fn has_visible_failover(&self) -> bool {
+        self.cluster.has_visible_failover()
+    }
+    pub(crate) fn data_groups_with_failover(&self) -> Vec<String> {
+        self.cluster.data_groups_with_failover()
+    }
+    pub(crate) fn describe_roles(&self) -> Option<String> {
+        self.cluster.describe_roles()
+    }
+    pub(crate) fn kinds(&self) -> crate::custom::OperationKinds {
+        self.clients.kinds()
+    }
+    pub(crate) fn shows_node_output(&self) -> bool {
+        self.clients.shows_node_output()
+    }
+    pub(crate) fn measurements(&self) -> Option<maelstrom::Measurements<'_>> {
+        self.clients.measurements()
+    }
+    pub(crate) fn workers(&self) -> u32 {
+        self.clients.worker_count()
+    }
+    pub(crate) fn checks(
+        &self,
+        workload: &dyn Workload,
+    ) -> Vec<ordeal_workloads::check::HistoryCheck> {
+        self.checks.history_checks(workload)
+    }
+    pub(crate) fn monitor(
+        &self,
+        workload: &dyn Workload,
+    ) -> Option<Box<dyn ordeal_workloads::check::Monitor>> {
+        self.checks.monitor(workload)
+    }
+    pub(crate) fn is_sweep(&self) -> bool {
+        self.injection.nemesis.is_sweep()
+    }
+    pub(crate) fn each_worker(&self) -> impl Iterator<Item = Worker> {
+        Workers::of(self).iter()
+    }
+    pub(crate) fn process_stride(&self) -> u64 {
+        Workers::of(self).process_stride()
+    }
+    pub(crate) fn has_short_timeout(&self, number: u64) -> bool {
+        Workers::of(self).has_short_timeout(number)
+    }
+    pub(crate) fn measures(&self, setting: Measurable) -> bool {
+        Pace::of(self).measures(setting)
+    }
+    pub(crate) fn longest_timeout(&self) -> std::time::Duration {
+        Pace::of(self).longest_timeout()
+    }
+    pub(crate) fn timeout_for(&self, latency: std::time::Duration) -> crate::config::span::Span {
+        Pace::of(self).timeout_for(latency)
+    }
+    pub(crate) fn paced_for(&self, measurement: Measurement) -> Plan {
+        Pace::of(self).plan_for(measurement)
+    }
+    pub(crate) fn is_paced_by_faults(&self) -> bool {
+        Pace::of(self).is_set_by_faults()
+    }
+    pub(crate) fn with_only_fault(&self, planned: ScheduledFault) -> Plan {
+        Variants::of(self).with_only_fault(planned)
+    }
+    pub(crate) fn with_generated_steps(
+        &self,
+        played: &[ordeal_nemesis::internal::EpisodeRecord],
+    ) -> Option<Plan> {
+        Variants::of(self).with_generated_steps(played)
+    }
+    pub(crate) fn external_classes(&self) -> BTreeSet<ordeal_nemesis::FaultClass> {
+        ExternalFaults::of(self)
+            .map(|faults| faults.classes)
+            .unwrap_or_default()
+    }
+    pub(crate) fn describe_expiry(&self) -> Option<String> {
+        ExternalFaults::of(self)?.describe_expiry()
+    }
+    pub(crate) fn with_steps(
+        &self,
+        steps: Vec<ordeal_nemesis::internal::Step>,
+        target: &dyn crate::target::Target,
+    ) -> Result<Plan, String> {
+        SessionPlanner::new(self, target).with_steps(steps)
+    }
+    pub(crate) fn round_of(
+        &self,
+        theme: &str,
+        turn: u64,
+        target: &dyn crate::target::Target,
+    ) -> Result<session::PlayedRound, String> {
+        SessionPlanner::new(self, target).round_of(theme, turn)
+    }
+    pub(crate) fn adapt_generated(
+        &self,
+        step: ordeal_nemesis::internal::Step,
+    ) -> Option<ordeal_nemesis::internal::Step> {
+        SessionPlanner::new(self, &Raft).adapt(step)
     }
 }

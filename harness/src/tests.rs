@@ -6,7 +6,7 @@ mod script;
 pub(crate) use script::{completion, events_of, invocation, operations, verdict_of};
 
 use crate::evidence::{Evidence, Observation, RECORD_FILE};
-use crate::plan::{Draft, Plan, PlanError};
+use crate::plan::{Draft, Plan, PlanError, validate};
 use crate::target::Targets;
 use crate::verdict::Verdict;
 use ordeal_checker::history::{Event, EventError, EventKind, Process, Time};
@@ -37,7 +37,7 @@ pub(crate) fn draft(text: &str) -> Draft {
 
 /// Validates a [`draft`], whose seed defaults to 7.
 pub(crate) fn plan(text: &str) -> Result<Plan, PlanError> {
-    draft(text).validate(&Targets::default(), || 7)
+    validate(draft(text), &Targets::default(), || 7)
 }
 
 /// Returns the record of a confirmed fault in a cluster of at most five nodes, which n1 leads.

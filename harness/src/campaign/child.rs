@@ -22,11 +22,18 @@ use std::process::{Command, ExitStatus, Stdio};
 #[derive(Debug)]
 pub(crate) enum ChildRun {
     /// The run has a verdict, either stored or computed from its evidence.
-    Checked(Box<(StoredRun, Verdict)>),
+    Checked(Box<CheckedChild>),
     /// The run was interrupted before it had a verdict.
     Interrupted,
-    /// The run has no readable verdict. Holds an error message and the exit code.
-    Failed(String, u8),
+    /// The run has no readable verdict.
+    Failed { message: String, exit_code: u8 },
+}
+
+/// A child run that has a verdict.
+#[derive(Debug)]
+pub(crate) struct CheckedChild {
+    pub(crate) run: StoredRun,
+    pub(crate) verdict: Verdict,
 }
 
 /// The settings of a child run that its plan does not have.
@@ -81,6 +88,7 @@ pub(crate) fn run(
             quoted_path(&earlier)
         )));
     }
+
     let prepare_directory = || {
         if runs.symlink_metadata().is_ok() {
             fs::remove_dir_all(&runs)?;
@@ -91,6 +99,7 @@ pub(crate) fn run(
     };
     let stdout = prepare_directory().map_err(Failure::writing(directory))?;
     let stderr = stdout.try_clone().map_err(not_started)?;
+
     let mut command = command(&path, options, directory);
     command.stdin(Stdio::null()).stdout(stdout).stderr(stderr);
     // In its own process group, the child gets Ctrl-C only when this process forwards it.
@@ -109,14 +118,20 @@ fn command(plan: &Path, options: &ChildOptions, directory: &Path) -> Command {
     command.arg0(std::env::args_os().next().unwrap_or_default());
     let own_pid = std::process::id().to_string();
     command.args(["run", "--with-parent", &own_pid]).arg(plan);
-    command.args(options.is_generated.then_some("--drawn"));
+
+    if options.is_generated {
+        command.arg("--drawn");
+    }
     if let Some(file) = &options.target_file {
         command.arg("--target-file").arg(file);
     }
     if let Some(file) = &options.known {
         command.arg("--known").arg(file);
     }
-    command.args(options.limit.map(|limit| format!("--limit={limit}")));
+    if let Some(limit) = options.limit {
+        command.arg(format!("--limit={limit}"));
+    }
+
     // This process has already checked the permission.
     command.arg("--allow-faults");
     command.arg("--results").arg(directory);
@@ -127,43 +142,50 @@ fn command(plan: &Path, options: &ChildOptions, directory: &Path) -> Command {
 fn read_result(status: ExitStatus, was_stopped: bool, runs: &Path, log: &Path) -> ChildRun {
     match status.code() {
         // These are the exit codes of a run that has a verdict.
-        Some(0..=3) => match open_with_findings(runs) {
-            Ok(found) => ChildRun::Checked(Box::new(found)),
-            // On a full disk, the exit code may be the only record of a violation.
-            Err(why) => ChildRun::Failed(
-                format!("cannot read the run's results: {why}"),
-                match status.code() {
-                    Some(1) => Exit::Violated.code(),
-                    Some(3) => Exit::NoProgress.code(),
-                    _ => Exit::Harness.code(),
-                },
-            ),
+        Some(code @ 0..=3) => match open_with_findings(runs) {
+            Ok((run, verdict)) => ChildRun::Checked(Box::new(CheckedChild { run, verdict })),
+            Err(why) => {
+                // On a full disk, the exit code may be the only record of a violation.
+                let exit = match code {
+                    1 => Exit::Violated,
+                    3 => Exit::NoProgress,
+                    _ => Exit::Harness,
+                };
+                ChildRun::Failed {
+                    message: format!("cannot read the run's results: {why}"),
+                    exit_code: exit.code(),
+                }
+            }
         },
         // Killed by a signal, or exited with 128 plus a signal number.
         None | Some(128..) if was_stopped => ChildRun::Interrupted,
-        code => {
-            let code = code.unwrap_or_else(|| i32::from(Exit::Harness.code()));
-            let output = format!("{}\n{status}", log_excerpt(log, 3));
-            let output = output
-                .lines()
-                .map(|line| line.trim_start_matches("ordeal: "));
-            let code = u8::try_from(code).unwrap_or(u8::MAX);
-            let output: Vec<_> = output
-                .map(str::trim)
-                .filter(|line| !line.is_empty())
-                .collect();
-            ChildRun::Failed(output.join("; "), code)
-        }
+        code => ChildRun::Failed {
+            message: describe_failure(status, log),
+            exit_code: match code {
+                Some(code) => u8::try_from(code).unwrap_or(u8::MAX),
+                None => Exit::Harness.code(),
+            },
+        },
     }
+}
+
+/// Joins the end of a failed child's `log` and its exit `status` into one line.
+fn describe_failure(status: ExitStatus, log: &Path) -> String {
+    let output = format!("{}\n{status}", log_excerpt(log, 3));
+    let lines = output
+        .lines()
+        .map(|line| line.trim_start_matches("ordeal: ").trim());
+    Vec::from_iter(lines.filter(|line| !line.is_empty())).join("; ")
 }
 
 /// Returns the run in `directory` if it found a new violation. A run that is missing from the
 /// journal, for example because the disk was full, must not be repeated: the violation might not
 /// recur.
 pub(crate) fn earlier_violation(directory: &Path) -> Option<ChildRun> {
-    let found = open_with_findings(&confined::inside(directory, "runs").ok()?).ok()?;
-    let is_violated = matches!(found.1.status(), Exit::Violated | Exit::NoProgress);
-    is_violated.then(|| ChildRun::Checked(Box::new(found)))
+    let runs = confined::inside(directory, "runs").ok()?;
+    let (run, verdict) = open_with_findings(&runs).ok()?;
+    let is_violated = matches!(verdict.status(), Exit::Violated | Exit::NoProgress);
+    is_violated.then(|| ChildRun::Checked(Box::new(CheckedChild { run, verdict })))
 }
 
 /// Returns the error for a child process that cannot be started.
@@ -196,14 +218,14 @@ mod tests {
         let ChildRun::Checked(found) = ended(1, runs.path()) else {
             panic!("the evidence is complete, so there must be a verdict");
         };
-        assert_eq!(found.1.exit(), Exit::Violated);
+        assert_eq!(found.verdict.exit(), Exit::Violated);
         fs::remove_file(runs.path().join("latest/course.json")).unwrap();
         for (code, expected) in [(0, 70), (1, 1), (2, 70), (3, 3)] {
-            let ChildRun::Failed(why, exit) = ended(code, runs.path()) else {
+            let ChildRun::Failed { message, exit_code } = ended(code, runs.path()) else {
                 panic!("there can be no verdict without course.json");
             };
-            assert_eq!(exit, expected);
-            assert!(why.contains("course.json"), "{why}");
+            assert_eq!(exit_code, expected);
+            assert!(message.contains("course.json"), "{message}");
         }
     }
 
@@ -252,9 +274,11 @@ mod tests {
         let log = tempfile::NamedTempFile::new().unwrap();
         fs::write(&log, "\nordeal: no room\nordeal: it failed\n").unwrap();
         let status = ExitStatus::from_raw(70 << 8);
-        let ChildRun::Failed(why, _) = read_result(status, false, Path::new(""), log.path()) else {
+        let ChildRun::Failed { message, .. } =
+            read_result(status, false, Path::new(""), log.path())
+        else {
             panic!("expected a run without a verdict");
         };
-        assert_eq!(why, "no room; it failed; exit status: 70");
+        assert_eq!(message, "no room; it failed; exit status: 70");
     }
 }

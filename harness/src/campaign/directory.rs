@@ -33,7 +33,7 @@ pub(crate) const REPORTS: [&str; 3] = ["index.html", "summary.md", "junit.xml"];
 /// The directory that has a numbered subdirectory for each earlier result.
 const EARLIER: &str = "earlier";
 
-/// What a campaign tests, and how far it has come. Older versions did not store it.
+/// The builds that a campaign tests, and its progress. Older versions did not store it.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct State {
@@ -122,7 +122,10 @@ impl StoredCampaign {
         let usable = earlier
             .enumerate()
             .filter(|(_, stored)| has_verdict(stored));
-        let best = usable.max_by_key(|(position, stored)| (!stored.state.is_unfinished, *position));
+        let best = usable.max_by_key(|(position, stored)| {
+            let is_finished = !stored.state.is_unfinished;
+            (is_finished, *position)
+        });
         best.map(|(position, _)| position)
     }
 
@@ -132,7 +135,9 @@ impl StoredCampaign {
         // Read from the newest backward, only as far as the first usable one that finished.
         // `candidates` stays oldest first.
         for path in earlier(directory).into_iter().rev() {
-            candidates.splice(..0, StoredCampaign::read(&path).ok());
+            if let Ok(campaign) = StoredCampaign::read(&path) {
+                candidates.insert(0, campaign);
+            }
             let best = StoredCampaign::latest_usable(candidates.iter());
             if best.is_some_and(|best| !candidates[best].state.is_unfinished) {
                 break;
@@ -178,8 +183,8 @@ fn numbered(directory: &Path) -> BTreeMap<u64, PathBuf> {
     subdirectories.filter_map(number).collect()
 }
 
-/// Moves the results in `directory` to a new subdirectory, and returns its path. If this is cut
-/// short, the state stays behind, so the next command decides in the same way.
+/// Moves the results in `directory` to a new subdirectory, and returns its path. The state is
+/// moved last, so that after an interruption the next command also decides to archive.
 ///
 /// # Errors
 /// If a file cannot be moved.
@@ -188,10 +193,12 @@ pub(crate) fn archive(directory: &Path) -> io::Result<PathBuf> {
     let name = format!("{EARLIER}/{}", last.saturating_add(1));
     let destination = confined::inside(directory, name)?;
     fs::create_dir_all(&destination)?;
+
     // The campaign file stays, because the user may have named this directory instead of a file.
     if let Ok(text) = confined::read(&directory.join(FILE)) {
         confined::replace(&destination.join(FILE), text)?;
     }
+
     let results = [JOURNAL, "cases", SKIPPED].into_iter().chain(REPORTS);
     for name in results.chain([CASES, STATE]) {
         match fs::rename(directory.join(name), destination.join(name)) {

@@ -11,7 +11,13 @@ use std::path::{Path, PathBuf};
 /// A JSON Lines file with one outcome per line, and its contents in memory.
 pub(crate) struct Journal<T> {
     path: PathBuf,
-    lines: Mutex<(File, Vec<T>)>,
+    contents: Mutex<Contents<T>>,
+}
+
+/// The open file of a journal, and the outcomes that it has.
+struct Contents<T> {
+    file: File,
+    done: Vec<T>,
 }
 
 /// Reads the entries of a journal. A truncated line is skipped, so its run is repeated.
@@ -38,16 +44,18 @@ impl<T: Serialize + DeserializeOwned + Clone> Journal<T> {
             .append(true)
             .create(true)
             .open(confined::entry(&path)?)?;
+
         // End a line that a killed writer left incomplete, so that it does not corrupt the next
         // entry.
         let before = fs::read(&path)?;
         if before.last().is_some_and(|byte| *byte != b'\n') {
             file.write_all(b"\n")?;
         }
+
         let done = lines(&path)?;
         Ok(Journal {
             path,
-            lines: Mutex::new((file, done)),
+            contents: Mutex::new(Contents { file, done }),
         })
     }
 
@@ -57,7 +65,7 @@ impl<T: Serialize + DeserializeOwned + Clone> Journal<T> {
 
     /// Returns all recorded outcomes.
     pub(crate) fn done(&self) -> Vec<T> {
-        self.lines.lock().1.clone()
+        self.contents.lock().done.clone()
     }
 
     /// Appends `outcome`. If the write fails, [`Journal::done`] still includes it.
@@ -66,14 +74,14 @@ impl<T: Serialize + DeserializeOwned + Clone> Journal<T> {
     /// If the file cannot be written.
     pub(crate) fn record(&self, outcome: T) -> io::Result<()> {
         let line = to_lines([&outcome]);
-        let mut lines = self.lines.lock();
-        let (file, done) = &mut *lines;
+        let Contents { file, done } = &mut *self.contents.lock();
         done.push(outcome);
+
         let end = file.metadata()?.len();
         let written = file.write_all(line.as_bytes());
         if written.is_err() {
             // A partial line would corrupt the next entry.
-            drop(file.set_len(end));
+            let _ = file.set_len(end);
         }
         written
     }

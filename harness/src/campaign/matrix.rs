@@ -6,7 +6,7 @@ use crate::config::toml_file;
 use crate::config::unreadable::with_fix;
 use crate::failure::Failure;
 use crate::output::printable;
-use crate::plan::{self, Draft, Plan, PlanError};
+use crate::plan::{self, Draft, Plan, PlanError, PlanFile, Validated, read_named_files};
 use crate::target::Targets;
 use ordeal_workloads::seed;
 use rand::Rng;
@@ -124,7 +124,22 @@ impl CaseEntry {
 }
 
 /// One combination of target, workload, nemesis and defect. An empty list gives `None`.
-type CaseChoice<'a> = [Option<&'a String>; 4];
+#[derive(Clone, Copy, Default)]
+struct CaseChoice<'a> {
+    target: Option<&'a String>,
+    workload: Option<&'a String>,
+    nemesis: Option<&'a String>,
+    defect: Option<&'a String>,
+}
+
+impl CaseChoice<'_> {
+    /// Names the run with this choice and `seed`, for an error in its plan.
+    fn describe(&self, seed: u64) -> String {
+        let names = [self.target, self.workload, self.nemesis, self.defect];
+        let names = names.into_iter().flatten().map(|name| format!("{name} "));
+        format!("{}seed {seed}", names.collect::<String>())
+    }
+}
 
 impl Campaign {
     /// Reads a campaign file, and resolves its paths relative to the file's directory.
@@ -146,30 +161,29 @@ impl Campaign {
             let message = "the campaign is empty; add a key such as `seeds`";
             return Err(Failure::in_file(path, message));
         }
+
         let malformed = |error| Failure::usage(format!("invalid campaign file {shown}: {error}"));
         let mut campaign: Campaign = toml_file::parse(&text).map_err(malformed)?;
-        let directory = path.parent().unwrap_or(Path::new(""));
-        let paths = [
-            &mut campaign.plan,
-            &mut campaign.known,
-            &mut campaign.regressions,
-        ];
+        campaign.resolve_paths(path.parent().unwrap_or(Path::new("")));
+        Ok(campaign)
+    }
+
+    /// Makes the campaign's paths absolute. Relative ones start at `directory`.
+    fn resolve_paths(&mut self, directory: &Path) {
+        let paths = [&mut self.plan, &mut self.known, &mut self.regressions];
         for path in paths.into_iter().flatten() {
             *path = absolute(&directory.join(&*path));
         }
-        let targets = campaign.targets.iter_mut().chain(&mut campaign.run.target);
-        let workloads = campaign.workloads.iter_mut();
-        let workloads = workloads.chain(&mut campaign.run.workload);
-        let nemeses = campaign.nemeses.iter_mut().chain(&mut campaign.run.nemesis);
-        for name in targets
-            .chain(workloads)
-            .chain(nemeses)
-            .filter(|name| names::is_path(name))
-        {
-            let path = absolute(&directory.join(&*name));
-            *name = path.to_string_lossy().into_owned();
+
+        let targets = self.targets.iter_mut().chain(&mut self.run.target);
+        let workloads = self.workloads.iter_mut().chain(&mut self.run.workload);
+        let nemeses = self.nemeses.iter_mut().chain(&mut self.run.nemesis);
+        for name in targets.chain(workloads).chain(nemeses) {
+            if names::is_path(name) {
+                let path = absolute(&directory.join(&*name));
+                *name = path.to_string_lossy().into_owned();
+            }
         }
-        Ok(campaign)
     }
 
     /// Serializes the campaign as a campaign file.
@@ -202,18 +216,19 @@ impl Campaign {
         let file = file
             .map_err(|error| invalid_run("file", error))?
             .unwrap_or_default();
+
         let mut cases = Vec::new();
         for seed in seeds {
             for choice in self.choices() {
-                let name = name_of(&choice, seed);
-                let flags = self.flags(&choice, seed);
-                let planned = flags.and_then(|mut flags| {
-                    if self.seeds.is_none() {
-                        flags.favor_generated_rounds(&file);
-                    }
-                    plan::over(flags, file.clone(), targets, || seed)
-                });
-                let (plan, is_generated) = planned.map_err(|error| invalid_run(&name, error))?;
+                let invalid = |error| invalid_run(&choice.describe(seed), error);
+                let mut flags = self.flags(&choice, seed).map_err(invalid)?;
+                let is_search = self.seeds.is_none();
+                if is_search {
+                    flags.favor_generated_rounds(&file);
+                }
+
+                let validated = plan::validate_with_flags(flags, file.clone(), targets, || seed);
+                let Validated { plan, is_generated } = validated.map_err(invalid)?;
                 cases.push(Case::new(plan, is_generated, &choice, targets));
             }
         }
@@ -221,13 +236,6 @@ impl Campaign {
     }
 
     fn check(&self) -> Result<(), Failure> {
-        let run = &self.run;
-        let dimensions = self.dimensions();
-        let conflict = |key: &str, list_key: &str| {
-            Failure::usage(format!(
-                "`run.{key}` conflicts with `{list_key}`; remove one of them"
-            ))
-        };
         if self.jobs == Some(0) {
             return Err(Failure::usage("`jobs` must be at least 1, got 0"));
         }
@@ -236,24 +244,32 @@ impl Campaign {
                 "the campaign has no end; add `seeds = N`, or a `budget` to take new seeds for";
             return Err(Failure::usage(why));
         }
+
+        let run = &self.run;
+        let conflict = |key: &str, list_key: &str| {
+            Err(Failure::usage(format!(
+                "`run.{key}` conflicts with `{list_key}`; remove one of them"
+            )))
+        };
         if run.seed.is_some() {
-            return Err(conflict("seed", "first_seed"));
+            return conflict("seed", "first_seed");
         }
-        let keys = [
-            (run.target.is_some(), "target", "targets"),
-            (run.workload.is_some(), "workload", "workloads"),
-            (run.nemesis.is_some(), "nemesis", "nemeses"),
-            (run.defects.is_some(), "defects", "defects"),
-        ];
-        for ((is_set, key, list_key), values) in keys.into_iter().zip(dimensions) {
-            if is_set && !values.is_empty() {
-                return Err(conflict(key, list_key));
-            }
+        if run.target.is_some() && !self.targets.is_empty() {
+            return conflict("target", "targets");
         }
-        let sizes = dimensions.map(|values| values.len().max(1) as u64);
-        let count = sizes
-            .into_iter()
-            .fold(self.seeds.unwrap_or(1), u64::saturating_mul);
+        if run.workload.is_some() && !self.workloads.is_empty() {
+            return conflict("workload", "workloads");
+        }
+        if run.nemesis.is_some() && !self.nemeses.is_empty() {
+            return conflict("nemesis", "nemeses");
+        }
+        if run.defects.is_some() && !self.defects.is_empty() {
+            return conflict("defects", "defects");
+        }
+
+        let lists = [&self.targets, &self.workloads, &self.nemeses, &self.defects];
+        let sizes = lists.into_iter().map(|values| values.len().max(1) as u64);
+        let count = sizes.fold(self.seeds.unwrap_or(1), u64::saturating_mul);
         if (1..=CASES_MAX).contains(&count) {
             Ok(())
         } else {
@@ -263,25 +279,29 @@ impl Campaign {
         }
     }
 
-    /// Returns the lists whose values are combined, in the order of a [`CaseChoice`].
-    fn dimensions(&self) -> [&Vec<String>; 4] {
-        [&self.targets, &self.workloads, &self.nemeses, &self.defects]
-    }
-
-    /// Returns the Cartesian product of the dimensions.
+    /// Returns every combination of the campaign's lists.
     fn choices(&self) -> Vec<CaseChoice<'_>> {
-        let mut choices: Vec<CaseChoice<'_>> = vec![[None; 4]];
-        let dimensions = self.dimensions().into_iter().enumerate();
-        for (position, values) in dimensions.filter(|(_, values)| !values.is_empty()) {
-            let mut extended = Vec::new();
-            for choice in choices {
-                extended.extend(values.iter().map(|name| {
-                    let mut choice = choice;
-                    choice[position] = Some(name);
-                    choice
-                }));
+        fn values(list: &[String]) -> Vec<Option<&String>> {
+            match list {
+                [] => vec![None],
+                _ => list.iter().map(Some).collect(),
             }
-            choices = extended;
+        }
+
+        let mut choices = Vec::new();
+        for target in values(&self.targets) {
+            for workload in values(&self.workloads) {
+                for nemesis in values(&self.nemeses) {
+                    for defect in values(&self.defects) {
+                        choices.push(CaseChoice {
+                            target,
+                            workload,
+                            nemesis,
+                            defect,
+                        });
+                    }
+                }
+            }
         }
         choices
     }
@@ -289,14 +309,13 @@ impl Campaign {
     /// Returns the settings of one run, which override the campaign's `plan`.
     fn flags(&self, choice: &CaseChoice<'_>, seed: u64) -> Result<Draft, PlanError> {
         let mut draft = self.run.clone();
-        let [target, workload, nemesis, defect] = choice.map(Option::<&String>::cloned);
         draft.seed = Some(seed);
-        draft.target = target.or(draft.target);
-        draft.workload = workload.or(draft.workload);
-        draft.nemesis = nemesis.or(draft.nemesis);
-        draft.read_files()?;
-        if let Some(defect) = defect.filter(|defect| defect != NONE) {
-            draft.defects = Some(vec![defect]);
+        draft.target = choice.target.cloned().or(draft.target);
+        draft.workload = choice.workload.cloned().or(draft.workload);
+        draft.nemesis = choice.nemesis.cloned().or(draft.nemesis);
+        read_named_files(&mut draft)?;
+        if let Some(defect) = choice.defect.filter(|defect| *defect != NONE) {
+            draft.defects = Some(vec![defect.clone()]);
         }
         Ok(draft)
     }
@@ -324,46 +343,50 @@ fn deduplicate(cases: Vec<Case>) -> Result<Vec<Case>, Failure> {
     Ok(distinct)
 }
 
-fn name_of(choice: &CaseChoice<'_>, seed: u64) -> String {
-    let names = choice.iter().flatten().map(|name| format!("{name} "));
-    format!("{}seed {seed}", names.collect::<String>())
-}
-
 impl Case {
     /// Returns attempt `number` of the regression test `name`.
     pub(super) fn regression(name: &str, number: u32, plan: Plan, targets: &Targets) -> Self {
         let is_generated = false;
-        let mut case = Case::new(plan, is_generated, &[None; 4], targets);
+        let mut case = Case::new(plan, is_generated, &CaseChoice::default(), targets);
         case.is_regression = true;
         case.entry.case = format!("regression-{name}-{number}");
         case.entry.nemesis = format!("regression {name}");
-        (case.entry.themes, case.entry.settings) = Default::default();
+        case.entry.themes.clear();
+        case.entry.settings.clear();
         case
     }
 
     fn new(plan: Plan, is_generated: bool, choice: &CaseChoice<'_>, targets: &Targets) -> Self {
-        let [_, chosen_workload, _, chosen_defect] = *choice;
         // A mix is named after its file.
         let is_built_in = plan.capabilities().has_built_in_operations;
-        let mix = chosen_workload.filter(|name| names::is_path(name) && is_built_in);
+        let mix = choice
+            .workload
+            .filter(|name| names::is_path(name) && is_built_in);
         let mix = mix.and_then(|path| Path::new(path).file_stem());
         let mix = mix.map(|stem| stem.to_string_lossy().into_owned());
         let target = plan.cluster.target.clone();
         let workload = mix.unwrap_or_else(|| plan.workload_name().to_owned());
         let nemesis = plan.nemesis_name();
+
         let mut parts = vec![target.clone(), workload.clone(), nemesis.clone()];
         // Include `none` too, to distinguish the runs with and without a defect.
-        parts.extend(chosen_defect.cloned());
+        parts.extend(choice.defect.cloned());
         parts.push(plan.seed.to_string());
-        let text = plan.identity();
+
+        let identity = PlanFile::of(&plan).identity();
+        let hash = seed::derive(0, &identity, 0).next_u64();
         let episodes = plan.faults.episodes();
-        let settings = episodes
-            .first()
-            .map(|_| plan.settings(&*plan.resolve_target(targets).target));
+        let settings = if episodes.is_empty() {
+            BTreeMap::new()
+        } else {
+            plan.cluster
+                .varied_settings(&*plan.resolve_target(targets).target)
+        };
+
         Case {
             entry: CaseEntry {
                 case: parts.join("-"),
-                plan: format!("{:016x}", seed::derive(0, &text, 0).next_u64()),
+                plan: format!("{hash:016x}"),
                 target,
                 workload,
                 nemesis,
@@ -371,7 +394,7 @@ impl Case {
                     .iter()
                     .map(|episode| episode.theme.clone())
                     .collect(),
-                settings: settings.unwrap_or_default(),
+                settings,
             },
             plan,
             is_generated,

@@ -110,22 +110,27 @@ impl Ground {
         if verdict.status() == Exit::Undecided {
             return Ground::of_undecided(verdict);
         }
+
         let (axis, result) = verdict.all_axes().find(|(axis, _)| *axis == first.axis)?;
         let signature = &first.signature;
         let mut groups = verdict.groups.iter();
         let group =
             groups.find(|group| group.first.axis == axis && group.anomaly_kind() == signature.kind);
+
         let cause = signature.message.as_ref().or(signature.cause.as_ref());
         let ground = Ground {
             origin: Origin::Check(axis),
-            kind: group.map_or_else(|| signature.kind.to_string(), |it| it.first.kind.clone()),
+            kind: group.map_or_else(
+                || signature.kind.to_string(),
+                |group| group.first.kind.clone(),
+            ),
             cause: cause.cloned().unwrap_or_default(),
         };
         Some((ground, result))
     }
 
     /// Returns the ground from the first axis with an inconclusive check. Invalid coverage is
-    /// inconclusive too: it shows that the run tested too little, and no bug.
+    /// inconclusive too: it shows that the run tested too little, not that there is a bug.
     fn of_undecided(verdict: &Verdict) -> Option<(Self, &AxisVerdict)> {
         verdict.axes().into_iter().find_map(|(axis, result)| {
             let is_inconclusive = |check: &&Finding| match check.validity {
@@ -136,6 +141,7 @@ impl Ground {
             let inconclusive = result.findings.iter().filter(is_inconclusive);
             // `max_by_key` returns the last of equal elements.
             let check = inconclusive.rev().max_by_key(|check| check.validity)?;
+
             let anomaly = check.anomalies.first();
             let reason = details::outcome_name(check).unwrap_or_default();
             let ground = Ground {
@@ -261,8 +267,9 @@ impl CaseOutcome {
 fn with_examples(verdict: &Verdict) -> Vec<DistinctFinding> {
     let with_example = |finding: &DistinctFinding| {
         let mut shown = verdict.groups.iter().map(|group| &group.first);
-        let own =
-            shown.find(|it| it.anomaly_kind() == finding.signature.kind && it.time == finding.time);
+        let own = shown.find(|incident| {
+            incident.anomaly_kind() == finding.signature.kind && incident.time == finding.time
+        });
         DistinctFinding {
             example: own.and_then(|incident| incident.statement.clone()),
             ..finding.clone()

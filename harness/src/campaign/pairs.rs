@@ -16,50 +16,52 @@ pub(crate) struct SettingCoverage {
     pub(crate) missing: BTreeSet<String>,
 }
 
+/// The themes of the runs that have one setting.
+#[derive(Default)]
+struct Themes {
+    planned: BTreeSet<String>,
+    /// Those of which a round counted.
+    covered: BTreeSet<String>,
+}
+
 /// Returns the coverage of each setting that the targets of `cases` vary.
 pub(super) fn coverage(cases: &[CaseEntry], runs: &[CaseOutcome]) -> Vec<SettingCoverage> {
-    let counted_themes = BTreeMap::from_iter(runs.iter().map(|run| (run.run(), &run.themes)));
-    let mut all_themes = BTreeMap::<&str, BTreeSet<&String>>::new();
-    // For each setting, the themes that were planned with it and those that counted.
-    let mut settings = BTreeMap::<(&str, &str), [BTreeSet<&String>; 2]>::new();
+    let counted_by_run = BTreeMap::from_iter(runs.iter().map(|run| (run.run(), &run.themes)));
+    let mut by_target = BTreeMap::<&str, BTreeSet<String>>::new();
+    let mut by_setting = BTreeMap::<(&str, &str), Themes>::new();
     for case in cases {
-        all_themes
-            .entry(&case.target)
-            .or_default()
-            .extend(&case.themes);
+        let of_target = by_target.entry(&case.target).or_default();
+        of_target.extend(case.themes.iter().cloned());
+
         for (setting, is_chosen) in &case.settings {
-            let [planned, covered] = settings.entry((&case.target, setting)).or_default();
-            if *is_chosen {
-                planned.extend(&case.themes);
-                covered.extend(
-                    counted_themes
-                        .get(&case.run())
-                        .into_iter()
-                        .flat_map(|themes| *themes),
-                );
+            // A setting is listed even if no run has it.
+            let themes = by_setting.entry((&case.target, setting)).or_default();
+            if !is_chosen {
+                continue;
+            }
+            themes.planned.extend(case.themes.iter().cloned());
+            if let Some(counted) = counted_by_run.get(&case.run()) {
+                themes.covered.extend(counted.iter().cloned());
             }
         }
     }
-    let coverages = settings
-        .into_iter()
-        .map(|((target, setting), [planned, covered])| {
-            // If no run had the setting, every theme of the target is missing.
-            let possible = if planned.is_empty() {
-                &all_themes[target]
-            } else {
-                &planned
-            };
-            SettingCoverage {
-                target: target.to_owned(),
-                setting: setting.to_owned(),
-                missing: possible
-                    .difference(&covered)
-                    .map(|theme| (*theme).clone())
-                    .collect(),
-                covered: covered.into_iter().cloned().collect(),
-            }
+
+    let mut coverages = Vec::new();
+    for ((target, setting), Themes { planned, covered }) in by_setting {
+        // If no run had the setting, every theme of the target is missing.
+        let possible = if planned.is_empty() {
+            &by_target[target]
+        } else {
+            &planned
+        };
+        coverages.push(SettingCoverage {
+            target: target.to_owned(),
+            setting: setting.to_owned(),
+            missing: possible - &covered,
+            covered,
         });
-    coverages.collect()
+    }
+    coverages
 }
 
 #[cfg(test)]

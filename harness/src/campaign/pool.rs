@@ -47,6 +47,7 @@ pub(crate) struct RunPool {
     is_strict: bool,
 }
 
+/// The state of one call of [`RunPool::work`].
 struct Queue<T, E> {
     pending: VecDeque<T>,
     running: u16,
@@ -110,6 +111,7 @@ impl RunPool {
         // Reset the flag, which a canceled earlier batch may have left set. This does not forget an
         // interrupt, which is recorded separately.
         self.is_ended.store(false, Relaxed);
+
         let thread_count = usize::from(parallelism.most).min(pending.len());
         let queue = Mutex::new(Queue {
             pending: pending.into(),
@@ -118,48 +120,65 @@ impl RunPool {
             failure: None,
         });
         let queue_changed = Condvar::new();
-        let take_job = || -> Option<T> {
-            let must_wait = |queue: &mut Queue<T, E>| {
-                let is_full = queue.running >= queue.parallelism.jobs;
-                // A running job may still add another one to the queue.
-                let may_refill = queue.pending.is_empty() && queue.running > 0;
-                !self.is_over() && queue.failure.is_none() && (is_full || may_refill)
-            };
-            let mut queue = queue.lock();
-            queue_changed.wait_while(&mut queue, must_wait);
-            if self.is_over() || queue.failure.is_some() {
-                return None;
-            }
-            let job = queue.pending.pop_front()?;
-            queue.running += 1;
-            Some(job)
-        };
+
         let worker = || {
-            while let Some(job) = take_job() {
+            while let Some(job) = self.take_job(&queue, &queue_changed) {
                 let result = work(job);
-                let mut queue = queue.lock();
-                queue.running -= 1;
-                match result {
-                    Err(failure) => queue.failure = queue.failure.take().or(Some(failure)),
-                    Ok(result) => {
-                        if let Some(load_ratio) = result.load_ratio {
-                            queue.parallelism = queue.parallelism.after(load_ratio);
-                        }
-                        if result.again.is_some() && !self.has_ended() {
-                            queue.pending.extend(result.again);
-                        }
-                        if result.is_last {
-                            queue.pending.clear();
-                            self.end(Signal::SIGINT);
-                        }
-                    }
-                }
+                self.finish_job(&mut queue.lock(), result);
                 queue_changed.notify_all();
             }
             queue_changed.notify_all();
         };
-        thread::scope(|scope| (0..thread_count).for_each(|_| drop(scope.spawn(worker))));
+        thread::scope(|scope| {
+            for _ in 0..thread_count {
+                scope.spawn(worker);
+            }
+        });
         queue.into_inner().failure.map_or(Ok(()), Err)
+    }
+
+    /// Waits until another job may start, and takes it. Returns `None` if no job ever will.
+    fn take_job<T, E>(&self, queue: &Mutex<Queue<T, E>>, queue_changed: &Condvar) -> Option<T> {
+        let must_wait = |queue: &mut Queue<T, E>| {
+            let is_full = queue.running >= queue.parallelism.jobs;
+            // A running job may still add another one to the queue.
+            let may_refill = queue.pending.is_empty() && queue.running > 0;
+            !self.is_over() && queue.failure.is_none() && (is_full || may_refill)
+        };
+        let mut queue = queue.lock();
+        queue_changed.wait_while(&mut queue, must_wait);
+        if self.is_over() || queue.failure.is_some() {
+            return None;
+        }
+
+        let job = queue.pending.pop_front()?;
+        queue.running += 1;
+        Some(job)
+    }
+
+    /// Applies the `result` of a job to the queue.
+    fn finish_job<T, E>(&self, queue: &mut Queue<T, E>, result: Result<JobResult<T>, E>) {
+        queue.running -= 1;
+        let result = match result {
+            Ok(result) => result,
+            Err(failure) => {
+                queue.failure.get_or_insert(failure);
+                return;
+            }
+        };
+
+        if let Some(load_ratio) = result.load_ratio {
+            queue.parallelism = queue.parallelism.after(load_ratio);
+        }
+        if let Some(job) = result.again
+            && !self.has_ended()
+        {
+            queue.pending.push_back(job);
+        }
+        if result.is_last {
+            queue.pending.clear();
+            self.end(Signal::SIGINT);
+        }
     }
 
     /// Runs `command` and waits for it. Returns `None` if the pool was stopped before it started.
@@ -177,6 +196,7 @@ impl RunPool {
             children.insert(pid);
             (child, pid)
         };
+
         // Leave the child unreaped, so that its pid cannot be reused while it is in `children`.
         let flags = WaitPidFlag::WEXITED | WaitPidFlag::WNOWAIT;
         while waitid(Id::Pid(Pid::from_raw(pid)), flags) == Err(nix::errno::Errno::EINTR) {}
@@ -230,11 +250,15 @@ impl RunPool {
                 }
             }
         }
-        signals.iter().for_each(|signal| self.forward(signal));
+
+        for signal in signals {
+            self.forward(signal);
+        }
     }
 
     fn forward(&self, signal: Signal) {
-        if self.interrupt.request(signal as u8) {
+        let is_first_signal = self.interrupt.request(signal as u8);
+        if is_first_signal {
             crate::output::console::print_error_line(
                 "ordeal: interrupted; waiting for the active runs to stop (interrupt again to \
                  abort them)",

@@ -16,9 +16,9 @@ pub(crate) struct Rate {
 /// The z-score of a two-sided 95% confidence interval.
 const Z: f64 = 1.959_964;
 
-/// The probability with which an absence may be taken for a fix by chance.
+/// The accepted probability of mistaking a chance absence of the violation for a fix.
 const SIGNIFICANCE: f64 = 0.01;
-/// The most runs that a confirmation asks for.
+/// The most runs that a confirmation requires.
 const ABSENCES_MAX: u32 = 1_000_000;
 
 impl Rate {
@@ -42,17 +42,20 @@ impl Rate {
         // share). Gauss's contiguous relation gives each value from the two before it.
         let mut previous = 1.0;
         let mut p_value = 1.0;
-        (1..=ABSENCES_MAX).find(|absences| {
+        for absences in 1..=ABSENCES_MAX {
             let n = f64::from(absences - 1);
             let total = runs + 1.0 + n;
             let drift = n * (1.0 - share) * (p_value - previous);
             previous = p_value;
             p_value += (drift - hits * share * p_value) / total;
-            p_value <= SIGNIFICANCE
-        })
+            if p_value <= SIGNIFICANCE {
+                return Some(absences);
+            }
+        }
+        None
     }
 
-    /// Says how often, with 99% confidence, a violation can still occur after `absences` runs
+    /// Describes how often, with 99% confidence, a violation can still occur after `absences` runs
     /// without it: `at most 1 run in 5`.
     pub(crate) fn describe_remainder(absences: u32) -> String {
         let highest = 1.0 - SIGNIFICANCE.powf(1.0 / f64::from(absences));

@@ -42,6 +42,7 @@ fn plan_files(directory: &Path) -> Result<BTreeMap<String, PathBuf>, Failure> {
         let error = with_fix(directory, &error);
         Failure::usage(format!("cannot read the regressions in {shown}: {error}"))
     };
+
     let mut files = BTreeMap::new();
     for entry in fs::read_dir(directory).map_err(unreadable)? {
         let path = entry.map_err(unreadable)?.path();
@@ -56,6 +57,7 @@ fn plan_files(directory: &Path) -> Result<BTreeMap<String, PathBuf>, Failure> {
             return Err(Failure::usage(why));
         }
     }
+
     if files.is_empty() {
         return Err(Failure::usage(format!(
             "{shown} has no regression plans; copy the plan.toml that `ordeal shrink` leaves to \
@@ -82,6 +84,7 @@ fn on_current_target(
              or move the plan"
         ));
     };
+
     stored.node_binary = None;
     stored.defects = None;
     let flags = Draft {
@@ -91,7 +94,6 @@ fn on_current_target(
         defects: Some(current.cluster.defects.clone()),
         ..Draft::default()
     };
-    let made = plan::over(flags, stored, targets, || current.seed);
-    made.map(|(plan, _)| plan)
-        .map_err(|error| error.to_string())
+    let validated = plan::validate_with_flags(flags, stored, targets, || current.seed);
+    Ok(validated.map_err(|error| error.to_string())?.plan)
 }

@@ -79,18 +79,24 @@ impl Tally {
         let new = findings.filter(|finding| finding.known.is_none());
         let mut others = BTreeSet::from_iter(new.map(|finding| finding.signature.symptom()));
         others.retain(|other| !other.repeats(sought));
+
         let mut tally = Tally::default();
         if !is_hit && verdict.signal.is_some() {
             return tally;
         }
+
         let is_covered = verdict.coverage.validity == Validity::Valid;
         // Another violation can end a run, or hide the result of a check.
         let is_complete = is_covered
             && verdict.interrupted.is_none()
-            && (verdict.axes().iter()).all(|(_, axis)| axis.validity != Validity::Unknown);
+            && verdict
+                .axes()
+                .iter()
+                .all(|(_, axis)| axis.validity != Validity::Unknown);
         // Timing decides whether a history that is not linearizable gets a more precise name.
         let may_be_unnamed = side_effects(&sought.kind).contains(&AnomalyKind::NotLinearizable)
             && others.contains(&Signature::of_kind(AnomalyKind::NotLinearizable));
+
         if is_hit || (is_complete && !may_be_unnamed) || verdict.status() == Exit::Known {
             tally.rate.count(is_hit);
         } else {
@@ -112,7 +118,18 @@ fn has_recurred(verdict: &Verdict, sought: &Signature) -> bool {
             check.validity == Validity::Invalid
                 && anomalies.any(|anomaly| AnomalyKind::named(&anomaly.kind) == sought.kind)
         });
-    has_failed_check || (problems(verdict).iter()).any(|problem| problem.repeats(sought))
+    has_failed_check
+        || problems(verdict)
+            .iter()
+            .any(|problem| problem.repeats(sought))
+}
+
+/// The state of a measurement in progress.
+#[derive(Default)]
+struct Progress {
+    tally: Tally,
+    /// Whether the runs so far are enough, so that the others were canceled.
+    is_decided: bool,
 }
 
 impl Replays<'_> {
@@ -128,7 +145,7 @@ impl Replays<'_> {
     ) -> (Tally, Result<(), Failure>) {
         // Never regenerate the schedule: that would be a different plan.
         let options = ChildOptions {
-            target_file: plan.target_file().map(ToOwned::to_owned),
+            target_file: plan.cluster.target_file().map(ToOwned::to_owned),
             known: Some(self.known.clone()),
             ..ChildOptions::default()
         };
@@ -143,18 +160,18 @@ impl Replays<'_> {
         once: impl Fn() -> Result<(Tally, Option<f64>), Failure> + Sync,
         is_enough: impl Fn(&Tally) -> bool + Sync,
     ) -> (Tally, Result<(), Failure>) {
-        let state = Mutex::new((Tally::default(), false));
+        let progress = Mutex::new(Progress::default());
         let work = |()| -> Result<JobResult<()>, Failure> {
             let (run_tally, load_ratio) = once()?;
-            let (tally, is_decided) = &mut *state.lock();
+            let Progress { tally, is_decided } = &mut *progress.lock();
             if *is_decided || run_tally.runs() == 0 {
                 // This run was canceled, so its result is meaningless.
-                run_tally
-                    .kept
-                    .iter()
-                    .for_each(|run| drop(fs::remove_dir_all(run)));
+                for run in &run_tally.kept {
+                    let _ = fs::remove_dir_all(run);
+                }
                 return Ok(JobResult::default());
             }
+
             tally.extend(run_tally);
             *is_decided = is_enough(tally);
             if let Some(load_ratio) = load_ratio {
@@ -167,9 +184,10 @@ impl Replays<'_> {
                 is_last: *is_decided,
             })
         };
+
         let parallelism = *self.parallelism.lock();
         let result = self.pool.work(vec![(); times as usize], parallelism, work);
-        (state.into_inner().0, result)
+        (progress.into_inner().tally, result)
     }
 
     /// Runs `plan` once. Also returns the CPU contention during the run.
@@ -184,18 +202,18 @@ impl Replays<'_> {
         let directory = self.directory.join(format!("{prefix}{number}"));
         let (mut tally, load_ratio) = match run(self.pool, plan, options, &directory)? {
             ChildRun::Interrupted => (Tally::default(), None),
-            ChildRun::Failed(summary, _) => return Err(no_verdict(&summary, &directory)),
+            ChildRun::Failed { message, .. } => return Err(no_verdict(&message, &directory)),
             ChildRun::Checked(checked) => {
-                let (opened, verdict) = &*checked;
-                let load_ratio = opened.evidence.record.load_ratio();
-                (Tally::of(verdict, &self.sought), Some(load_ratio))
+                let load_ratio = checked.run.evidence.record.load_ratio();
+                (Tally::of(&checked.verdict, &self.sought), Some(load_ratio))
             }
         };
+
         tally.took = start.elapsed();
         if tally.rate.hits > 0 {
             tally.kept.push(directory);
         } else if tally.undecided == 0 && tally.others.is_empty() {
-            drop(fs::remove_dir_all(directory));
+            let _ = fs::remove_dir_all(directory);
         }
         Ok((tally, load_ratio))
     }

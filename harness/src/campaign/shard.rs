@@ -70,6 +70,7 @@ impl Shard {
             let total =
                 variable(total_variable).unwrap_or_else(|| format!("an unset {total_variable}"));
             let invalid = || ShardError::Environment(index_variable, format!("{index} of {total}"));
+
             // GitLab names the jobs of a matrix `NAME: [VALUES]`, and others `NAME N/M`.
             let is_matrix =
                 |job: &String| job.contains(": [") && !job.ends_with(&format!(" {index}/{total}"));
@@ -78,9 +79,11 @@ impl Shard {
             {
                 return Err(ShardError::Matrix(job));
             }
+
             let shard = || Self::at(parse(&index)?.checked_sub(first_index)?, parse(&total)?);
             return shard().map(Some).ok_or_else(invalid);
         }
+
         let task = variable("SLURM_ARRAY_TASK_ID");
         let shard =
             task.map(|task| Self::of_slurm_task(variable).ok_or(ShardError::SlurmArray(task)));
@@ -101,6 +104,7 @@ impl Shard {
         let count = number_or("COUNT", None).filter(|count| *count > 1)?;
         let first = number_or("MIN", Some(0))?;
         let step = number_or("STEP", Some(1))?;
+
         let last = first.checked_add(step.checked_mul(count - 1)?)?;
         let offset = task.checked_sub(first)?;
         let is_range = number_or("MAX", Some(last))? == last && offset.checked_rem(step)? == 0;

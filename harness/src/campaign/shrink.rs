@@ -13,16 +13,17 @@
 mod start;
 mod steps;
 
-pub(crate) use start::{Suspect, played_twice, promising_plans};
+pub(crate) use start::{Start, Suspect, played_twice, promising_plans};
 
 use super::replay::Tally;
 use crate::config::span::Span;
-use crate::plan::{ClosingSteps, Plan};
+use crate::plan::{ClosingSteps, Pacing, Plan, Variants, can_be_run};
 use crate::target::Targets;
 use ordeal_checker::render::counted;
 use ordeal_nemesis::internal::{ScheduledFault, Step};
 use std::collections::VecDeque;
 use std::fmt;
+use std::ops::Range;
 
 /// The time that a shortened plan leaves before its first fault, so that there are writes to lose.
 const BEFORE_MS: u64 = 1_000;
@@ -49,12 +50,12 @@ pub(crate) enum Reduction {
     Only(Vec<u32>),
     /// Remove the change of leaders and the restart before the final reads.
     NoClosing,
-    /// Remove a range of the steps of the distinct rounds, given as (count, first index).
-    WithoutSteps(usize, usize),
+    /// Remove some of the steps of the distinct rounds.
+    WithoutSteps(Chunk),
     /// Remove this fault from all rounds.
     WithoutFault(Step),
-    /// Remove a range of faults or rounds, given as (count, first index).
-    Without(usize, usize),
+    /// Remove some of the faults of a schedule, or some of the rounds of episodes.
+    Without(Chunk),
     /// Try [`Reduction::WithoutFault`] for each fault that is left by then.
     EachFault,
     /// Shorten the gaps between faults, and end the run soon after the last one.
@@ -69,13 +70,46 @@ pub(crate) enum Reduction {
     Nodes(u16),
 }
 
+/// Consecutive faults, rounds or steps that are removed together.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) struct Chunk {
+    /// The index of the first item.
+    start: usize,
+    size: usize,
+}
+
+impl Chunk {
+    fn first(size: usize) -> Self {
+        Chunk { start: 0, size }
+    }
+
+    fn indexes(self) -> Range<usize> {
+        self.start..self.start + self.size
+    }
+
+    /// Returns the chunk to try after this one, given the number of items that are left.
+    fn next(self, was_removed: bool, items: usize) -> Option<Self> {
+        // If this chunk was removed, the next items have moved into its position.
+        let start = if was_removed {
+            self.start
+        } else {
+            self.indexes().end
+        };
+        if start < items {
+            return Some(Chunk { start, ..self });
+        }
+        // After a pass over the whole plan, start again with chunks of half the size.
+        (self.size > 1).then_some(Chunk::first(self.size.div_ceil(2)))
+    }
+}
+
 impl Reduction {
     /// Returns the fault that it removes from `plan`, if that is all it does.
     pub(crate) fn removed_fault(&self, plan: &Plan) -> Option<PlannedFault> {
         match self {
             Reduction::WithoutFault(step) => Some(PlannedFault::Step(step.clone())),
-            Reduction::Without(1, at) => {
-                let fault = plan.faults.scheduled().get(*at)?;
+            Reduction::Without(Chunk { start, size: 1 }) => {
+                let fault = plan.faults.scheduled().get(*start)?;
                 Some(PlannedFault::Scheduled(fault.id))
             }
             _ => None,
@@ -89,14 +123,16 @@ impl fmt::Display for Reduction {
             Reduction::Stop => f.write_str("stop at the first violation"),
             Reduction::Only(ids) => write!(f, "keep only {}", counted(ids.len(), "fault")),
             Reduction::NoClosing => f.write_str("remove the closing steps"),
-            Reduction::WithoutSteps(1, at) => write!(f, "remove step {}", at + 1),
-            Reduction::WithoutSteps(count, at) => {
-                write!(f, "remove steps {} to {}", at + 1, at + count)
+            Reduction::WithoutSteps(Chunk { start, size: 1 }) => {
+                write!(f, "remove step {}", start + 1)
+            }
+            Reduction::WithoutSteps(Chunk { start, size }) => {
+                write!(f, "remove steps {} to {}", start + 1, start + size)
             }
             Reduction::WithoutFault(step) => write!(f, "remove `{step}`"),
             Reduction::EachFault => f.write_str("remove each fault"),
-            Reduction::Without(1, _) => f.write_str("remove 1 fault or round"),
-            Reduction::Without(count, _) => write!(f, "remove {count} faults or rounds"),
+            Reduction::Without(Chunk { size: 1, .. }) => f.write_str("remove 1 fault or round"),
+            Reduction::Without(Chunk { size, .. }) => write!(f, "remove {size} faults or rounds"),
             Reduction::Earlier => f.write_str("shorten the gaps between faults"),
             Reduction::Shorter => f.write_str("halve the fault durations"),
             Reduction::NoExtraWorkers => f.write_str("remove the extra clients"),
@@ -126,7 +162,7 @@ struct Stage {
 
 /// The state of the search for a minimal plan.
 pub(crate) struct Shrink {
-    /// The last is the smallest.
+    /// The plans that have reproduced the violation, from the original to the smallest.
     reproducing: Vec<Stage>,
     /// The reductions that are left, in order.
     untried: VecDeque<Reduction>,
@@ -139,8 +175,8 @@ impl Shrink {
     /// order.
     pub(crate) fn of(plan: Plan, before: &[u32]) -> Self {
         let last = |count: usize| before[before.len().saturating_sub(count)..].to_vec();
-        let rounds = Reduction::Without(removable_count(&plan).div_ceil(2), 0);
-        let steps = Reduction::WithoutSteps(STEPS_AT_ONCE, 0);
+        let rounds = Reduction::Without(Chunk::first(removable_count(&plan).div_ceil(2)));
+        let steps = Reduction::WithoutSteps(Chunk::first(STEPS_AT_ONCE));
 
         // Single faults come first if they are few. Repetitions only give a situation more chances.
         let removals = if steps::faults(&plan).len() <= FEW_FAULTS {
@@ -200,7 +236,11 @@ impl Shrink {
         let Stage {
             plan, necessary, ..
         } = self.last();
-        let scheduled = (plan.faults.scheduled().iter()).map(|it| PlannedFault::Scheduled(it.id));
+        let scheduled = plan
+            .faults
+            .scheduled()
+            .iter()
+            .map(|fault| PlannedFault::Scheduled(fault.id));
         let steps = steps::faults(plan).into_iter().cloned();
 
         let judged = scheduled.chain(steps.map(PlannedFault::Step)).map(|fault| {
@@ -211,11 +251,15 @@ impl Shrink {
     }
 
     fn last(&self) -> &Stage {
-        (self.reproducing.last()).expect("the original plan is always kept")
+        self.reproducing
+            .last()
+            .expect("the original plan is always kept")
     }
 
     fn last_mut(&mut self) -> &mut Stage {
-        (self.reproducing.last_mut()).expect("the original plan is always kept")
+        self.reproducing
+            .last_mut()
+            .expect("the original plan is always kept")
     }
 
     /// Replaces the runs of the smallest plan.
@@ -233,6 +277,7 @@ impl Shrink {
         if let Some((tried, _)) = &self.tried {
             rest.enqueue_next(tried, false);
         }
+
         let mut count = 0;
         while count < REMAINING_MAX && rest.next(targets).is_some() {
             rest.record_result(None);
@@ -244,10 +289,10 @@ impl Shrink {
     /// Returns the next valid candidate, or `None` if no reduction is left.
     pub(crate) fn next(&mut self, targets: &Targets) -> Option<(Reduction, Plan)> {
         while let Some(reduction) = self.untried.pop_front() {
-            let candidate = smaller(self.best(), &reduction);
-            let candidate =
-                candidate.filter(|plan| plan != self.best() && plan.can_be_run(targets));
-            if let Some(plan) = candidate {
+            if let Some(plan) = smaller(self.best(), &reduction)
+                && plan != *self.best()
+                && can_be_run(&plan, targets)
+            {
                 self.tried = Some((reduction.clone(), plan.clone()));
                 return Some((reduction, plan));
             }
@@ -263,19 +308,24 @@ impl Shrink {
             return;
         };
         let has_reproduced = runs.is_some();
-        let necessary = self.last().necessary.clone();
-        self.reproducing.extend(runs.map(|tally| Stage {
-            plan,
-            tally,
-            necessary,
-        }));
+        if let Some(tally) = runs {
+            let necessary = self.last().necessary.clone();
+            self.reproducing.push(Stage {
+                plan,
+                tally,
+                necessary,
+            });
+        }
         self.enqueue_next(&reduction, has_reproduced);
     }
 
     /// Records that the last candidate never reproduced the violation, although it could have.
     pub(crate) fn record_absence(&mut self) {
-        let removed = (self.tried.as_ref()).and_then(|(it, _)| it.removed_fault(self.best()));
-        self.last_mut().necessary.extend(removed);
+        if let Some((reduction, _)) = &self.tried
+            && let Some(fault) = reduction.removed_fault(self.best())
+        {
+            self.last_mut().necessary.push(fault);
+        }
         self.record_result(None);
     }
 
@@ -291,46 +341,37 @@ impl Shrink {
     /// Enqueues the reduction to try after `previous`, given whether its plan has reproduced the
     /// violation.
     fn enqueue_next(&mut self, previous: &Reduction, has_reproduced: bool) {
-        let next = match (previous, has_reproduced) {
-            (Reduction::EachFault, _) => {
+        let next = match previous {
+            Reduction::EachFault => {
                 let faults = Vec::from_iter(steps::faults(self.best()).into_iter().cloned());
                 for fault in faults.into_iter().rev() {
                     self.untried.push_front(Reduction::WithoutFault(fault));
                 }
                 None
             }
-            (Reduction::Only(_), true) => {
+            Reduction::WithoutSteps(chunk) => {
+                let next = chunk.next(has_reproduced, steps::count(self.best()));
+                next.map(Reduction::WithoutSteps)
+            }
+            Reduction::Without(chunk) => {
+                let next = chunk.next(has_reproduced, removable_count(self.best()));
+                next.map(Reduction::Without)
+            }
+            _ if !has_reproduced => None,
+            Reduction::Only(_) => {
                 self.untried
                     .retain(|reduction| !matches!(reduction, Reduction::Only(_)));
                 // Shorten the plan next, so that all later runs are fast.
                 Some(Reduction::Earlier)
             }
-            (Reduction::WithoutSteps(size, at), _) => {
-                next_range(*size, *at, has_reproduced, steps::count(self.best()))
-                    .map(|(size, at)| Reduction::WithoutSteps(size, at))
-            }
-            (Reduction::HalfOfWorkers | Reduction::Shorter, true) => Some(previous.clone()),
-            (Reduction::Nodes(_), true) => Some(Reduction::HalfOfWorkers),
-            (Reduction::Without(size, at), _) => {
-                next_range(*size, *at, has_reproduced, removable_count(self.best()))
-                    .map(|(size, at)| Reduction::Without(size, at))
-            }
+            Reduction::HalfOfWorkers | Reduction::Shorter => Some(previous.clone()),
+            Reduction::Nodes(_) => Some(Reduction::HalfOfWorkers),
             _ => None,
         };
-        next.into_iter()
-            .for_each(|next| self.untried.push_front(next));
+        if let Some(next) = next {
+            self.untried.push_front(next);
+        }
     }
-}
-
-/// Returns the range of `count` items to try after that of `size` items from the index `at`.
-fn next_range(size: usize, at: usize, is_removed: bool, count: usize) -> Option<(usize, usize)> {
-    // If the range was removed, the next items have moved into its position.
-    let at = if is_removed { at } else { at + size };
-    if at < count {
-        return Some((size, at));
-    }
-    // After a pass over the whole plan, start again with ranges of half the size.
-    (size > 1).then_some((size.div_ceil(2), 0))
 }
 
 /// Returns the number of faults or rounds that can be removed from `plan`.
@@ -341,18 +382,12 @@ fn removable_count(plan: &Plan) -> usize {
 /// Applies `reduction`. Returns `None` if it does not apply to `plan`.
 fn smaller(plan: &Plan, reduction: &Reduction) -> Option<Plan> {
     let mut plan = plan.clone();
-    let rounds = plan.faults.rounds();
-    let scheduled = plan.faults.scheduled().len();
-    let serving = u32::from(plan.topology().serving_count());
+    let serving = u32::from(plan.cluster.topology().serving_count());
     let has_few_workers = plan.clients.concurrency < serving;
+
     match reduction {
-        // At least one round must remain.
-        Reduction::Without(size, _) if (1..=*size).contains(&rounds) => return None,
-        Reduction::Without(size, at) if rounds > 0 => {
-            plan.retain_rounds(|index, _| !(*at..at + size).contains(&index))
-                .ok()?;
-        }
-        Reduction::WithoutSteps(size, at) => return steps::without_range(plan, *at..at + size),
+        Reduction::Without(chunk) => return without_chunk(plan, *chunk),
+        Reduction::WithoutSteps(chunk) => return steps::without_range(plan, chunk.indexes()),
         Reduction::WithoutFault(fault) => return steps::without_fault(&plan, fault),
         Reduction::EachFault => return None,
         Reduction::NoClosing => plan.phases.closing = ClosingSteps::default(),
@@ -364,15 +399,7 @@ fn smaller(plan: &Plan, reduction: &Reduction) -> Option<Plan> {
                 return None;
             }
         }
-        // Removing all faults is tried only when a single one is left.
-        Reduction::Without(size, _) if *size > 1 && *size >= scheduled => return None,
-        Reduction::Without(size, at) => {
-            let removed = plan.faults.scheduled().iter().skip(*at).take(*size);
-            let removed = Vec::from_iter(removed.cloned());
-            plan.faults
-                .retain_scheduled(|fault| !removed.contains(fault));
-        }
-        Reduction::Earlier if !plan.faults.policy().has_fixed_times => return None,
+        Reduction::Earlier if plan.faults.pacing() != Pacing::Clock => return None,
         Reduction::Earlier => {
             let end = close_gaps(plan.faults.scheduled_mut());
             let time = Span::from_millis(end.max(BEFORE_MS) + AFTER_MS);
@@ -388,7 +415,7 @@ fn smaller(plan: &Plan, reduction: &Reduction) -> Option<Plan> {
         // Both must leave each node a standard worker, or the run would test too little.
         Reduction::NoExtraWorkers | Reduction::HalfOfWorkers if has_few_workers => return None,
         Reduction::NoExtraWorkers => {
-            let workers = plan.workers().max(1);
+            let workers = plan.clients.worker_count().max(1);
             let clients = &mut plan.clients;
             // Each remaining client keeps its share of the rate.
             clients.rate = (clients.rate * clients.concurrency)
@@ -404,9 +431,34 @@ fn smaller(plan: &Plan, reduction: &Reduction) -> Option<Plan> {
             clients.concurrency = fewer;
         }
         // With several roles, fewer nodes would give the faults' nodes other roles.
-        Reduction::Nodes(_) if plan.topology().roles.len() > 1 => return None,
+        Reduction::Nodes(_) if plan.cluster.topology().roles.len() > 1 => return None,
         Reduction::Nodes(count) => plan.cluster.nodes = plan.cluster.nodes.min(*count),
     }
+    Some(plan)
+}
+
+/// Returns `plan` without a `chunk` of its rounds or of its scheduled faults.
+fn without_chunk(mut plan: Plan, chunk: Chunk) -> Option<Plan> {
+    let rounds = plan.faults.rounds();
+    if rounds > 0 {
+        // At least one round must remain.
+        if chunk.size >= rounds {
+            return None;
+        }
+        let is_kept = |index| !chunk.indexes().contains(&index);
+        return Variants::of(&plan)
+            .with_rounds(|index, _| is_kept(index))
+            .ok();
+    }
+
+    // Removing all faults is tried only when a single one is left.
+    let scheduled = plan.faults.scheduled();
+    if chunk.size > 1 && chunk.size >= scheduled.len() {
+        return None;
+    }
+    let removed = Vec::from_iter(scheduled.iter().skip(chunk.start).take(chunk.size).cloned());
+    plan.faults
+        .retain_scheduled(|fault| !removed.contains(fault));
     Some(plan)
 }
 
@@ -504,7 +556,7 @@ mod tests {
     #[test]
     fn shrinks_to_the_single_necessary_fault() {
         let (small, tried) = shrunk(many(), &[1, 2, 3, 4, 5], |plan| {
-            assert!(plan.workers() >= u32::from(plan.cluster.nodes));
+            assert!(plan.clients.worker_count() >= u32::from(plan.cluster.nodes));
             faults(plan).contains(&"isolate leader".to_owned())
         });
         assert_eq!(faults(&small), ["isolate leader"]);

@@ -1,5 +1,5 @@
-//! Aggregates the outcomes of a campaign. The result does not depend on where or when the runs took
-//! place.
+//! Aggregates the outcomes of a campaign, and compares its findings with those of an earlier one.
+//! The result does not depend on where or when the runs took place.
 
 use super::matrix::CaseEntry;
 use super::outcome::CaseOutcome;
@@ -8,9 +8,11 @@ use crate::finding::axis::Axis;
 use crate::finding::known::KnownEntry;
 use crate::finding::signature::Signature;
 use crate::verdict::{DistinctFinding, Exit};
+use ordeal_checker::finding::Validity;
 use ordeal_checker::protocol::Situation;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 
 /// The results of a campaign.
 #[derive(Clone, Debug, PartialEq)]
@@ -58,6 +60,63 @@ pub(crate) struct Combination {
     pub(crate) exits: Vec<Exit>,
 }
 
+impl Combination {
+    /// Returns the combination of `case`, without results.
+    fn of(case: &CaseEntry) -> Self {
+        Combination {
+            target: case.target.clone(),
+            workload: case.workload.clone(),
+            nemesis: case.nemesis.clone(),
+            exits: Vec::new(),
+        }
+    }
+
+    fn includes(&self, case: &CaseEntry) -> bool {
+        self.target == case.target && self.workload == case.workload && self.nemesis == case.nemesis
+    }
+}
+
+/// The relation of a finding to an earlier campaign.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Trend {
+    New,
+    Recurring,
+}
+
+impl fmt::Display for Trend {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Trend::New => "new",
+            Trend::Recurring => "recurring",
+        })
+    }
+}
+
+/// The significance of a finding's absence from a later campaign.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Absence {
+    /// Every run that had the finding was repeated, with a definite result.
+    NoLongerSeen,
+    NotRetested,
+}
+
+impl Absence {
+    pub(crate) fn label(self) -> &'static str {
+        match self {
+            Absence::NoLongerSeen => "no longer seen",
+            Absence::NotRetested => "not retested",
+        }
+    }
+}
+
+/// The uses of one excuse in a campaign.
+#[derive(Default)]
+pub(crate) struct ExcuseCount {
+    pub(crate) failures: u64,
+    /// The number of runs that have those failures.
+    pub(crate) runs: usize,
+}
+
 impl Summary {
     /// Summarizes the `outcomes` that belong to `cases`, ignoring any others.
     pub(crate) fn of(cases: &[CaseEntry], outcomes: &[CaseOutcome]) -> Self {
@@ -66,30 +125,25 @@ impl Summary {
             let known = done.entry(outcome.run()).or_insert(outcome);
             *known = known.or(outcome);
         }
+
         let mut rows = Vec::<Combination>::new();
         let mut runs = Vec::new();
         let mut groups = Vec::new();
         for case in cases {
-            let row = Combination {
-                target: case.target.clone(),
-                workload: case.workload.clone(),
-                nemesis: case.nemesis.clone(),
-                exits: Vec::new(),
-            };
-            let is_same = |known: &Combination| {
-                (&known.target, &known.workload, &known.nemesis)
-                    == (&row.target, &row.workload, &row.nemesis)
-            };
-            let index = rows.iter().position(is_same).unwrap_or_else(|| {
-                rows.push(row);
-                rows.len() - 1
-            });
+            let index = rows
+                .iter()
+                .position(|row| row.includes(case))
+                .unwrap_or(rows.len());
+            if index == rows.len() {
+                rows.push(Combination::of(case));
+            }
             if let Some(outcome) = done.get(&case.run()) {
                 rows[index].exits.push(outcome.ended());
                 add_to_groups(&mut groups, &case.target, outcome);
                 runs.push((*outcome).clone());
             }
         }
+
         Summary {
             planned: cases.len(),
             missing: 0,
@@ -124,12 +178,12 @@ impl Summary {
     }
 
     /// Returns, for each excuse that was applied, the numbers of its failures and of their runs.
-    pub(crate) fn excuses(&self) -> BTreeMap<&str, (u64, usize)> {
-        let mut counts = BTreeMap::<_, (u64, usize)>::new();
-        for (excuse, count) in self.runs.iter().flat_map(|run| &run.excuses) {
-            let (failures, runs) = counts.entry(excuse.as_str()).or_default();
-            *failures = failures.saturating_add(*count);
-            *runs += 1;
+    pub(crate) fn excuses(&self) -> BTreeMap<&str, ExcuseCount> {
+        let mut counts = BTreeMap::<_, ExcuseCount>::new();
+        for (excuse, failures) in self.runs.iter().flat_map(|run| &run.excuses) {
+            let count = counts.entry(excuse.as_str()).or_default();
+            count.failures = count.failures.saturating_add(*failures);
+            count.runs += 1;
         }
         counts
     }
@@ -165,6 +219,31 @@ impl Summary {
         };
         self.exits().into_iter().fold(at_best, Exit::worse)
     }
+
+    /// Returns true if a run of `target` had a finding with exactly this `signature`.
+    pub(crate) fn has_signature(&self, target: &str, signature: &Signature) -> bool {
+        let mut own = self.findings().filter(|group| group.target == target);
+        own.any(|group| group.signatures.contains_key(signature))
+    }
+
+    /// Returns the findings of `baseline` that this campaign lacks, and their significance.
+    pub(crate) fn absences<'a>(&self, baseline: &'a Summary) -> Vec<(&'a Group, Absence)> {
+        // The hash of a plan changes with the files of its target, so only the names are compared.
+        let runs = self.runs.iter();
+        let decided = runs.filter(|run| run.ended().validity() != Validity::Unknown);
+        let decided = BTreeSet::from_iter(decided.map(|run| &run.case));
+        let absence = |old: &'a Group| {
+            if old.runs.iter().all(|run| decided.contains(&run.case)) {
+                (old, Absence::NoLongerSeen)
+            } else {
+                (old, Absence::NotRetested)
+            }
+        };
+
+        let is_absent =
+            |old: &&Group| !self.findings().any(|new| new.is(&old.target, &old.symptom));
+        baseline.findings().filter(is_absent).map(absence).collect()
+    }
 }
 
 impl Group {
@@ -172,28 +251,86 @@ impl Group {
     pub(crate) fn is_finding(&self) -> bool {
         matches!(self.exit, Exit::Known | Exit::Violated | Exit::NoProgress)
     }
+
+    /// Returns true if this is the finding with `symptom` in `target`.
+    pub(crate) fn is(&self, target: &str, symptom: &Signature) -> bool {
+        self.target == target && (self.symptom.repeats(symptom) || symptom.repeats(&self.symptom))
+    }
+
+    /// Returns whether `baseline` had this finding.
+    ///
+    /// If a known entry covered the symptom then and none does now, it may be another bug. It then
+    /// counts as recurring only if a whole signature is the same.
+    pub(crate) fn trend(&self, baseline: &Summary) -> Trend {
+        let is_same_bug = |old: &Group| {
+            let mut signatures = self.signatures.keys();
+            let is_no_longer_known = self.known.is_none() && old.known.is_some();
+            !is_no_longer_known
+                || signatures.any(|signature| old.signatures.contains_key(signature))
+        };
+        let mut alike = baseline
+            .findings()
+            .filter(|old| old.is(&self.target, &self.symptom));
+        if alike.any(is_same_bug) {
+            Trend::Recurring
+        } else {
+            Trend::New
+        }
+    }
 }
 
-/// Adds `run` to the group of each of its findings, and to that of its ground if the findings do
-/// not explain its status.
-fn add_to_groups(groups: &mut Vec<Group>, target: &str, run: &CaseOutcome) {
-    let of_finding = |finding: &DistinctFinding| {
+/// One problem of a run, which puts it into a group.
+struct Problem {
+    signature: Signature,
+    /// The status that this alone gives the run.
+    exit: Exit,
+    known: Option<KnownEntry>,
+}
+
+impl Problem {
+    /// Returns the findings of `run`, and the reason for its status if they do not explain it.
+    fn all_of(run: &CaseOutcome) -> Vec<Self> {
+        let mut problems = Vec::from_iter(run.findings.iter().map(Problem::of_finding));
+        let status = run.ended();
+        let is_unexplained = problems.is_empty() || status == Exit::Undecided;
+        if is_unexplained && let Some(ground) = &run.ground {
+            problems.push(Problem {
+                signature: ground.signature(status),
+                exit: status,
+                known: None,
+            });
+        }
+        problems
+    }
+
+    fn of_finding(finding: &DistinctFinding) -> Self {
         let exit = match (&finding.known, finding.axis) {
             (Some(_), _) => Exit::Known,
             (None, Axis::Progress) => Exit::NoProgress,
             (None, _) => Exit::Violated,
         };
-        (finding.signature.clone(), exit, finding.known.clone())
-    };
-    let status = run.ended();
-    let needs_ground = run.findings.is_empty() || status == Exit::Undecided;
-    let ground = run.ground.iter().filter(|_| needs_ground);
-    let ground = ground.map(|ground| (ground.signature(status), status, None));
-    for (signature, exit, known) in run.findings.iter().map(of_finding).chain(ground) {
+        Problem {
+            signature: finding.signature.clone(),
+            exit,
+            known: finding.known.clone(),
+        }
+    }
+}
+
+/// Adds `run` to the group of each of its problems.
+fn add_to_groups(groups: &mut Vec<Group>, target: &str, run: &CaseOutcome) {
+    for Problem {
+        signature,
+        exit,
+        known,
+    } in Problem::all_of(run)
+    {
         let symptom = signature.symptom();
         let is_same = |group: &Group| {
-            (&*group.target, &group.symptom) == (target, &symptom)
-                && (group.exit, &group.known) == (exit, &known)
+            group.target == target
+                && group.symptom == symptom
+                && group.exit == exit
+                && group.known == known
         };
         let index = groups.iter().position(is_same).unwrap_or(groups.len());
         if index == groups.len() {
@@ -206,6 +343,7 @@ fn add_to_groups(groups: &mut Vec<Group>, target: &str, run: &CaseOutcome) {
                 runs: Vec::new(),
             });
         }
+
         let group = &mut groups[index];
         *group.signatures.entry(signature).or_default() += 1;
         if group.runs.last() != Some(run) {
@@ -335,5 +473,42 @@ pub(crate) mod tests {
             70,
             "without a verdict, the later one wins"
         );
+    }
+
+    #[test]
+    fn findings_are_new_or_recurring() {
+        let (cases, outcomes) = sample();
+        // Run 2 has a stale read, and run 3 also a lost write.
+        let [before, after] = [3, 4].map(|runs| Summary::of(&cases, &outcomes[..runs]));
+        let trends = after
+            .findings()
+            .map(|group| format!("{} {}", group.trend(&before), group.symptom));
+        let mut trends = Vec::from_iter(trends);
+        trends.sort();
+        assert_eq!(trends, ["new lost write", "recurring stale read"]);
+        assert!(after.absences(&before).is_empty());
+    }
+
+    #[test]
+    fn finding_is_no_longer_seen_only_if_its_run_was_repeated() {
+        let (cases, outcomes) = sample();
+        let baseline = Summary::of(&cases, &outcomes);
+        // Only run 3 has a lost write.
+        let absence = |exit_of_repetition: Option<u8>| {
+            let mut repeated = outcomes[..3].to_vec();
+            repeated.extend(exit_of_repetition.map(|exit| CaseOutcome {
+                exit,
+                findings: Vec::new(),
+                ..outcomes[3].clone()
+            }));
+            let absences = Summary::of(&cases, &repeated).absences(&baseline);
+            let labels = absences.iter();
+            Vec::from_iter(labels.map(|(old, why)| format!("{}: {}", why.label(), old.symptom)))
+        };
+
+        assert_eq!(absence(Some(0)), ["no longer seen: lost write"]);
+        for exit in [None, Some(2), Some(70)] {
+            assert_eq!(absence(exit), ["not retested: lost write"], "{exit:?}");
+        }
     }
 }

@@ -4,7 +4,7 @@ use crate::custom::Definition;
 use crate::failure::Failure;
 use crate::output::console::print_error_line;
 use crate::output::printable;
-use crate::plan::{Draft, Plan};
+use crate::plan::{Draft, Plan, read_stored};
 use crate::store::Approvals;
 use crate::target::system::Description;
 use crate::target::{Raft, Target as _};
@@ -64,15 +64,17 @@ impl Commands {
         };
         let mut node_flags = plan.cluster.node_flags.clone();
         node_flags.retain(|flag| !random.contains(flag));
-        let is_custom = plan.cluster.node_binary.is_some() || !node_flags.is_empty();
-        (plan.cluster.system.is_some() || plan.clients.custom.is_some() || is_custom).then(|| {
-            Commands {
-                node_binary: plan.cluster.node_binary.clone(),
-                node_flags,
-                options: plan.cluster.options.clone(),
-                system: plan.cluster.system.clone(),
-                custom: plan.clients.custom.clone(),
-            }
+
+        let is_modified = plan.cluster.node_binary.is_some() || !node_flags.is_empty();
+        if plan.cluster.system.is_none() && plan.clients.custom.is_none() && !is_modified {
+            return None;
+        }
+        Some(Commands {
+            node_binary: plan.cluster.node_binary.clone(),
+            node_flags,
+            options: plan.cluster.options.clone(),
+            system: plan.cluster.system.clone(),
+            custom: plan.clients.custom.clone(),
         })
     }
 
@@ -88,38 +90,29 @@ impl Commands {
     }
 
     /// Returns the entries that the record must hold: the text of the target and of the workload,
-    /// and one per binary file. A file is identified by its inode and change time, which an archive
-    /// cannot set.
+    /// and one per binary file.
     fn entries(&self) -> Vec<String> {
-        let mut without_paths = self.clone();
         let mut entries = Vec::new();
-        let target_programs = without_paths
-            .system
-            .iter_mut()
-            .flat_map(|system| &mut system.programs);
-        let mut workload_programs = self
-            .custom
-            .iter()
-            .flat_map(|custom| custom.programs.clone())
-            .collect::<Vec<_>>();
-        let workload_programs = workload_programs
-            .iter_mut()
-            .map(|(name, path)| (&*name, path));
-        for (name, path) in target_programs.chain(workload_programs) {
-            // Each run has its own copy, so the path is not part of the text.
-            let file = std::mem::take(path).metadata().ok();
-            let identity =
-                file.map(|file| (file.dev(), file.ino(), file.ctime(), file.ctime_nsec()));
-            entries.push(format!("file {name:?} {identity:?}\n"));
+        for (name, path) in self.system.iter().flat_map(|system| &system.programs) {
+            entries.push(file_entry(name, path));
         }
-        // A check executes only the workload, which is therefore approved by itself.
-        let workload = Commands::of_workload(without_paths.custom.take());
-        let parts = [without_paths, workload].into_iter();
-        entries.extend(
-            parts
-                .filter(|part| *part != Commands::default())
-                .map(|part| part.to_toml()),
-        );
+        for (name, path) in self.custom.iter().flat_map(|custom| &custom.programs) {
+            entries.push(file_entry(name, path));
+        }
+
+        // Each run has its own copy of the target's files, so their paths are not part of the text.
+        let mut target = self.clone();
+        if let Some(system) = &mut target.system {
+            system.programs.values_mut().for_each(PathBuf::clear);
+        }
+
+        // A check executes only the workload, which is therefore approved separately.
+        let workload = Commands::of_workload(target.custom.take());
+        for part in [target, workload] {
+            if part != Commands::default() {
+                entries.push(part.to_toml());
+            }
+        }
         entries
     }
 
@@ -140,20 +133,32 @@ impl Commands {
             let lines = text.lines().map(|line| format!("  | {line}"));
             lines.map(|line| format!("{}\n", line.trim_end())).collect()
         };
+
+        // The files are moved out of the settings, to be listed as text instead of as TOML strings.
         let mut settings = self.clone();
-        let system = settings.system.as_mut();
-        let files = system.map(|system| std::mem::take(&mut system.embedded_files));
-        let texts = settings
-            .custom
-            .as_mut()
-            .map(|custom| std::mem::take(&mut custom.texts));
+        let mut files = Vec::new();
+        if let Some(system) = &mut settings.system {
+            files.extend(std::mem::take(&mut system.embedded_files));
+        }
+        if let Some(custom) = &mut settings.custom {
+            files.extend(std::mem::take(&mut custom.texts));
+        }
+
         let mut out = "ordeal: this plan executes the following, with your privileges\n".to_owned();
-        for (name, text) in files.into_iter().chain(texts).flatten() {
+        for (name, text) in files {
             let _ = writeln!(out, "  file {}", printable::line(&name));
             out += &indented(&text);
         }
         out + "  settings\n" + &indented(&settings.to_toml())
     }
+}
+
+/// Returns the entry of the binary file `name`. It identifies the file at `path` by its inode and
+/// change time, which an archive cannot set.
+fn file_entry(name: &str, path: &Path) -> String {
+    let file = path.metadata().ok();
+    let identity = file.map(|file| (file.dev(), file.ino(), file.ctime(), file.ctime_nsec()));
+    format!("file {name:?} {identity:?}\n")
 }
 
 fn record() -> Approvals {
@@ -172,12 +177,19 @@ pub(super) fn admit(plan: &Plan, origin: Origin, yes: bool) -> Result<bool, Fail
     };
     if origin == Origin::User {
         // Without a record, the user is merely asked when the plan is run again.
-        drop(commands.add_to(&record()));
+        let _ = commands.add_to(&record());
         return Ok(true);
     }
+
     // Commands that can reach an external cluster never run unapproved.
     let unattended_answer = (!plan.capabilities().needs_sandbox).then_some(false);
-    let answer = || yes.then_some(true).or_else(ask).or(unattended_answer);
+    let answer = || {
+        if yes {
+            Some(true)
+        } else {
+            ask().or(unattended_answer)
+        }
+    };
     confirm(&commands, &record(), answer)
 }
 
@@ -206,7 +218,7 @@ fn require_commands(commands: &Commands, yes: bool) -> Result<(), Failure> {
 /// Checks that `plan` has no faults on an external cluster, unless the user passed the flag. No
 /// file can give this permission.
 pub(super) fn permit_faults(plan: &Plan, is_allowed: bool) -> Result<(), Failure> {
-    let Some(external) = plan.external() else {
+    let Some(external) = plan.cluster.external() else {
         return Ok(());
     };
     if is_allowed || !plan.has_external_faults() {
@@ -268,13 +280,16 @@ pub(super) fn is_approved(plan: &Plan) -> bool {
 /// Records the commands of the plan that was just stored in `directory`, with its copies of the
 /// binary files. Call this only if the original was approved.
 pub(super) fn approve_stored(directory: &Path) {
-    let Ok(mut plan) = Plan::stored(&directory.join("plan.toml")) else {
+    let Ok(mut plan) = read_stored(&directory.join("plan.toml")) else {
         return;
     };
-    let mut system = plan.cluster.system.iter_mut();
-    if system.all(|system| system.resolve_programs(directory).is_ok()) {
-        drop(admit(&plan, Origin::User, true));
+    if let Some(system) = &mut plan.cluster.system
+        && system.resolve_programs(directory).is_err()
+    {
+        return;
     }
+    let yes = true;
+    let _ = admit(&plan, Origin::User, yes);
 }
 
 #[cfg(test)]

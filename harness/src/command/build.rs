@@ -43,7 +43,10 @@ pub(super) fn identify(plan: &Plan, parts: &Parts, limit: Option<Span>) -> Resul
     let version = installed_version(parts, limit)?;
     let (digest, files) = identify_files(plan);
 
-    let file = plan.target_file().or(plan.cluster.node_binary.as_deref());
+    let file = plan
+        .cluster
+        .target_file()
+        .or(plan.cluster.node_binary.as_deref());
     let repository = file.and_then(Repository::of);
     let variables = COMMIT_VARIABLES.iter().map(std::env::var);
     let named_commit = variables.flatten().find(|commit| !commit.is_empty());

@@ -17,6 +17,7 @@ use crate::config::names;
 use crate::failure::Failure;
 use crate::output::shell::shell_quote;
 use crate::plan;
+use crate::plan::read_named_files;
 use crate::report::campaign::CampaignView;
 use crate::store::confined;
 use crate::target::Targets;
@@ -49,6 +50,7 @@ pub(crate) fn campaign(args: &CampaignArgs, targets: &Targets) -> Result<Exit, F
     let campaign = Campaign::read(&file).map_err(|failure| {
         misplaced(&file, &[FileKind::Campaign]).map_or(failure, Failure::usage)
     })?;
+
     let shard = selected_shard(&args.campaign)?;
     if campaign.seeds.is_none() && shard != Shard::ALL {
         return Err(Failure::usage(format!(
@@ -56,6 +58,7 @@ pub(crate) fn campaign(args: &CampaignArgs, targets: &Targets) -> Result<Exit, F
              --shard 1/1"
         )));
     }
+
     let request = Request {
         origin: if args.file.is_dir() {
             Origin::Plan
@@ -75,9 +78,10 @@ pub(crate) fn campaign(args: &CampaignArgs, targets: &Targets) -> Result<Exit, F
 /// Executes the run that `args` describes with consecutive seeds: `--runs` of them, or else as many
 /// as fit into `--budget`.
 pub(crate) fn many(args: &RunArgs, targets: &Targets) -> Result<Exit, Failure> {
-    let shard = args
-        .runs
-        .map_or(Ok(Shard::ALL), |_| selected_shard(&args.campaign))?;
+    let shard = match args.runs {
+        Some(_) => selected_shard(&args.campaign)?,
+        None => Shard::ALL,
+    };
     let campaign = with_seeds(args, shard)?;
     let name = format!("campaigns/seeds-{}", campaign.first_seed);
     let request = Request {
@@ -96,7 +100,7 @@ pub(crate) fn many(args: &RunArgs, targets: &Targets) -> Result<Exit, Failure> {
 fn origin(campaign: &Campaign) -> Result<Origin, Failure> {
     let file = campaign.plan.as_deref().map(plan::read).transpose()?;
     let mut flags = campaign.run.clone();
-    flags.read_files()?;
+    read_named_files(&mut flags)?;
     Ok(Origin::of(&flags, &file.unwrap_or_default()))
 }
 
@@ -116,28 +120,28 @@ fn with_seeds(args: &RunArgs, shard: Shard) -> Result<Campaign, Failure> {
         let why = "--runs and --budget cannot be combined with --dry-run";
         return Err(Failure::usage(why));
     }
-    let file = args.plan.as_deref().map(plan::read).transpose();
-    let planned = file?.and_then(|file| file.seed);
+    let file = args.plan.as_deref().map(plan::read).transpose()?;
     let mut run = args.draft()?;
+
     // Store the target's path instead of a copy, so that repeating the campaign tests the target as
     // it is at that time.
-    if let Some(path) = args
-        .settings
-        .target
-        .as_ref()
-        .filter(|name| names::is_path(name))
+    if let Some(path) = &args.settings.target
+        && names::is_path(path)
     {
         let path = campaign::absolute(path.as_ref());
         run.target = Some(path.to_string_lossy().into_owned());
         run.system = None;
     }
-    let seed = run.seed.take().or(planned);
+
+    // The seed of the flags or of the file becomes the first of the campaign.
+    let seed = run.seed.take().or(file.and_then(|file| file.seed));
     if seed.is_none() && shard != Shard::ALL {
         return Err(Failure::usage(format!(
             "shard {shard} needs --seed, or each machine would choose different seeds; pass the \
              same --seed to all shards, or --shard 1/1 for all runs"
         )));
     }
+
     Ok(Campaign {
         seeds: args.runs,
         budget: if args.runs.is_some() {
@@ -162,34 +166,41 @@ impl Request<'_> {
         let baseline = baseline.transpose()?;
         let known_file = self.campaign.known.as_deref();
         let (current, known) = start::current_state(&cases, known_file, options.limit, targets)?;
+
         let _lock = campaign::claim(self.directory)?;
-        let directory = &(self.directory.canonicalize()).map_err(writing(self.directory))?;
+        let directory = &self
+            .directory
+            .canonicalize()
+            .map_err(writing(self.directory))?;
         let resume = self.resume_command(directory, &cases);
         let schedule = Schedule::new(&self.campaign, cases, self.shard, targets);
         let state =
             start::resume_or_archive(directory, current, &known, &schedule, &self.campaign)?;
+
         let runner = CampaignRunner::new(directory, &self.campaign, options, state, started)?;
         runner.announce(&schedule, &resume);
         let result = runner.work(&schedule)?;
 
         let mut state = runner.state();
         let done = runner.outcomes();
-        let (all_entries, shard_entries) = schedule.entries(&done);
-        let summary = Summary::of(&shard_entries, &done);
+        let entries = schedule.entries(&done);
+        let summary = Summary::of(&entries.own, &done);
         let stop = runner.stop_reason(result.is_err());
-        let skipped = summary.unfinished(&shard_entries);
+        let skipped = summary.unfinished(&entries.own);
         let why_incomplete = stop.describe(!skipped.is_empty(), &resume);
+
         state.is_unfinished = stop.is_early() || summary.exits().contains(&Exit::Harness);
         if !state.is_unfinished {
             state.finished.insert(self.shard.to_string());
         }
         let mut files = vec![
-            (CASES, campaign::to_lines(all_entries)),
+            (CASES, campaign::to_lines(&entries.all)),
             (STATE, state.to_json()),
         ];
         if stop.is_by_time() && !skipped.is_empty() {
             files.push((SKIPPED, campaign::to_lines(skipped)));
         }
+
         let baseline = baseline.or_else(|| StoredCampaign::previous(directory));
         let name = name_of(directory);
         let view = CampaignView::new(&name, &summary, &state, baseline.as_ref());
@@ -200,13 +211,16 @@ impl Request<'_> {
         Ok(exit.or_interrupted(runner.pool.signal()))
     }
 
-    /// Moves the flags that decide what is tested into the campaign, which its directory stores.
+    /// Moves the flags that select the tests into the campaign, which its directory stores.
     fn store_flags(&mut self) {
         let campaign = &mut self.campaign;
         let options = self.options;
-        let flag = |path: &Option<std::path::PathBuf>| path.as_deref().map(campaign::absolute);
-        campaign.known = flag(&options.known).or(campaign.known.take());
-        campaign.regressions = flag(&options.regressions).or(campaign.regressions.take());
+        if let Some(path) = &options.known {
+            campaign.known = Some(campaign::absolute(path));
+        }
+        if let Some(path) = &options.regressions {
+            campaign.regressions = Some(campaign::absolute(path));
+        }
         if campaign.seeds.is_none() {
             campaign.budget = options.budget.or(campaign.budget);
         }
@@ -220,6 +234,7 @@ impl Request<'_> {
             Some(directory) => campaign::regression_cases(directory, &seeded, targets)?,
             None => Vec::new(),
         };
+
         // A regression's plan can bring node flags, options and a workload of its own.
         let origins = seeded.iter().map(|case| (case, self.origin));
         let origins = origins.chain(regressions.iter().map(|case| (case, Origin::Plan)));
@@ -239,6 +254,7 @@ impl Request<'_> {
     fn resume_command(&self, directory: &Path, cases: &[Case]) -> String {
         let options = self.options;
         let shown = |path: &Path| campaign::absolute(path).to_string_lossy().into_owned();
+
         // In a CI job with an index, a command without `--shard` would take its shard from the
         // environment, which a campaign without `seeds` rejects.
         let has_index = Shard::from_environment(|name| std::env::var(name).ok()) != Ok(None);
@@ -250,9 +266,12 @@ impl Request<'_> {
             ("--limit", options.limit.map(|limit| limit.to_string())),
             ("--baseline", options.baseline.as_deref().map(shown)),
         ];
+
         let mut command = format!("ordeal campaign {}", shell_quote(&shown(directory)));
         for (flag, value) in values {
-            command.extend(value.map(|value| format!(" {flag} {}", shell_quote(&value))));
+            if let Some(value) = value {
+                command += &format!(" {flag} {}", shell_quote(&value));
+            }
         }
         if options.stop_at_first {
             command += " --stop-at-first";

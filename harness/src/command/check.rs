@@ -6,8 +6,8 @@
 
 mod custom;
 mod events;
+mod outcome;
 mod run;
-mod text;
 mod workload;
 
 use self::workload::RunWorkload;
@@ -21,71 +21,18 @@ use crate::config::unreadable::with_fix;
 use crate::failure::Failure;
 use crate::finding::details;
 use crate::output::console::{exit_after_printing, print};
-use crate::verdict::{Exit, Verdict};
+use crate::verdict::Exit;
 use ordeal_checker::budget::Budget;
 use ordeal_checker::check::{CheckError, FileError, check_file};
 use ordeal_checker::finding::Finding;
 use ordeal_checker::format::{EventReader, Format};
-use ordeal_checker::verdict::Validity;
 use ordeal_nemesis::allocator::release_free_memory;
+use ordeal_workloads::WorkloadName;
 use ordeal_workloads::check::{CheckResult, DEFAULT_BUDGET, HistoryCheck, checks_per_pass};
 use ordeal_workloads::internal::checks_at;
-use ordeal_workloads::{Axis, WorkloadName};
-use serde::Serialize;
+use outcome::{CheckedFile, FileOutcome};
 use std::fs::Metadata;
-use std::path::{Path, PathBuf};
-
-/// The result of checking one file or run directory, as `--json` prints it.
-#[derive(Serialize)]
-struct CheckedFile {
-    path: PathBuf,
-    validity: Validity,
-    format: String,
-    /// The model or workload that the history was checked against.
-    #[serde(rename = "judged_as")]
-    checked_as: String,
-    /// The options that were inferred because the user omitted them.
-    guessed: Vec<&'static str>,
-    events: usize,
-    /// The number of the last line, if it was truncated and therefore ignored.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    torn_line: Option<usize>,
-    /// A caveat about the run that the history belongs to.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    note: Option<&'static str>,
-    /// Remarks on how the file was read, such as what determined the order of its events.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    notes: Vec<String>,
-    findings: Vec<Finding>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    explanation: Option<String>,
-    /// The full verdict, if the argument was a run directory.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    verdict: Option<Verdict>,
-    /// The terminal rendering of `verdict`.
-    #[serde(skip)]
-    verdict_text: Option<String>,
-    /// The workload, if this is the history of a run.
-    #[serde(skip)]
-    workload: Option<String>,
-    /// The axis of each of `findings`. A finding without an entry is a consistency finding.
-    #[serde(skip)]
-    axes: Vec<Axis>,
-}
-
-/// The outcome for one command-line argument.
-#[derive(Serialize)]
-#[serde(untagged)]
-enum FileOutcome {
-    Checked(Box<CheckedFile>),
-    /// The file could not be checked.
-    Rejected {
-        path: PathBuf,
-        error: String,
-        #[serde(skip)]
-        exit: Exit,
-    },
-}
+use std::path::Path;
 
 impl From<CheckError> for Failure {
     fn from(error: CheckError) -> Self {
@@ -100,39 +47,18 @@ impl From<CheckError> for Failure {
     }
 }
 
-impl CheckedFile {
-    /// Creates the result for the history of a run from the `findings` of its workload.
-    fn of_run(path: PathBuf, workload: &str, events: usize, findings: Vec<Finding>) -> Self {
-        CheckedFile {
-            path,
-            validity: Validity::worst(findings.iter().map(|finding| finding.validity)),
-            format: Format::Jsonl.to_string(),
-            checked_as: format!("a run's {workload} workload"),
-            guessed: Vec::new(),
-            events,
-            torn_line: None,
-            note: None,
-            notes: Vec::new(),
-            findings,
-            explanation: None,
-            verdict: None,
-            verdict_text: None,
-            workload: Some(workload.to_owned()),
-            axes: Vec::new(),
-        }
-    }
-}
-
 /// Checks every file, prints the results, and returns the most severe exit status.
 pub(crate) fn check(args: &CheckArgs) -> Exit {
     let mut outcomes = Vec::new();
     let mut printed = Ok(());
+    // Files of protocol events are checked together, and have one outcome.
     let are_events = events::are_events(args);
     let subjects = if are_events {
         &args.files[..1]
     } else {
         &args.files
     };
+
     for path in subjects {
         // The history reader has its own advice for Jepsen's results.
         let accepted = [FileKind::History, FileKind::JepsenResults];
@@ -150,25 +76,29 @@ pub(crate) fn check(args: &CheckArgs) -> Exit {
                 exit: failure.report(),
             },
         };
+
         if !args.json {
             let text = outcome.to_text(args.explain, subjects.len() == 1);
             printed = printed.and_then(|()| print(&text));
         }
         outcomes.push(outcome);
     }
+
     if args.json {
         let text = serde_json::to_string_pretty(&outcomes).expect("the results are serializable");
         printed = print(&format!("{text}\n"));
     } else if outcomes.len() > 1 {
-        printed = printed.and_then(|()| print(&text::table(&outcomes)));
+        printed = printed.and_then(|()| print(&outcome::table(&outcomes)));
     }
     let worst = outcomes.iter().map(FileOutcome::exit).reduce(Exit::worse);
     let exit = exit_after_printing(printed, worst.unwrap_or(Exit::Usage));
-    let written = args
-        .dot
-        .iter()
-        .try_for_each(|path| text::write_dot(&outcomes, path));
-    written.map_or_else(|failure| exit.worse(failure.report()), |()| exit)
+
+    if let Some(path) = &args.dot
+        && let Err(failure) = outcome::write_dot(&outcomes, path)
+    {
+        return exit.worse(failure.report());
+    }
+    exit
 }
 
 /// Returns the warning that the truncated last line, number `line`, was ignored.
@@ -188,6 +118,7 @@ fn check_path(path: &Path, args: &CheckArgs) -> Result<CheckedFile, Failure> {
         let message = "--verbose lists the checks of a finished run; for a history, use --explain";
         return Err(Failure::in_file(path, message));
     }
+
     let argument = path;
     let path = history_in(path)?;
     if let Some(workload) = custom::workload_of(&path, args)? {
@@ -200,39 +131,47 @@ fn check_path(path: &Path, args: &CheckArgs) -> Result<CheckedFile, Failure> {
         }
         return check_run_history(&path, &workload, args);
     }
-    if args
-        .level
-        .as_ref()
-        .is_some_and(|levels| levels.single().is_none())
+    check_other_history(argument, &path, args)
+}
+
+/// Checks the history at `path`, which no run of ordeal wrote. The user named it as `argument`.
+fn check_other_history(
+    argument: &Path,
+    path: &Path,
+    args: &CheckArgs,
+) -> Result<CheckedFile, Failure> {
+    if let Some(levels) = &args.level
+        && levels.single().is_none()
     {
         let reason = "only a run has workloads; give one level, such as --level serializable";
-        return Err(invalid_level(&path, reason));
+        return Err(invalid_level(path, reason));
     }
-    let mut result = check_file(&path, &args.options())?;
+
+    let mut result = check_file(path, &args.options())?;
     // Some Maelstrom runs have the results of their last polls only in the text history.
     if details::lacks_poll_results(&result.finding)
-        && let Some(text) = text_history(argument, &path)
+        && let Some(text) = text_history(argument, path)
         && let Ok(complete) = check_file(&text, &args.options())
         && (complete.model, complete.events) == (result.model, result.events)
     {
         result = complete;
     }
-    let guesses = [
-        (args.format.is_none(), "format"),
-        (args.model.is_none(), "model"),
-    ];
+
+    let mut guessed = Vec::new();
+    if args.format.is_none() {
+        guessed.push("format");
+    }
+    if args.model.is_none() {
+        guessed.push("model");
+    }
     Ok(CheckedFile {
-        note: incomplete_run_warning(&path),
+        note: incomplete_run_warning(path),
         notes: result.notes.iter().map(ToString::to_string).collect(),
         path: result.path,
         validity: result.finding.validity,
         format: result.format.to_string(),
         checked_as: result.model.to_string(),
-        guessed: guesses
-            .iter()
-            .filter(|(is_guessed, _)| *is_guessed)
-            .map(|(_, option)| *option)
-            .collect(),
+        guessed,
         events: result.events,
         torn_line: result.torn,
         findings: vec![result.finding],
@@ -288,27 +227,36 @@ fn estimate_events(path: &Path) -> u64 {
     file.map_or(0, |file| file.len() / EVENT_BYTES)
 }
 
-/// Runs `checks` in one pass over the file. Returns their results, the number of events, and the
-/// number of the last line if it is truncated.
+/// The outcome of reading a history for some of its checks.
+#[derive(Default)]
+struct Pass {
+    results: Vec<CheckResult>,
+    events: usize,
+    /// The number of the last line, if it is truncated.
+    torn_line: Option<usize>,
+}
+
+/// Runs `checks` in one pass over the file.
 fn check_in_one_pass(
     path: &Path,
     workload: WorkloadName,
     checks: &[HistoryCheck],
     budget: &Budget,
-) -> Result<(Vec<CheckResult>, usize, Option<usize>), Failure> {
+) -> Result<Pass, Failure> {
     let mut checkers: Vec<_> = checks.iter().map(HistoryCheck::start).collect();
     let mut count = 0;
     let mut lines = open_jsonl(path)?;
     for event in lines.by_ref() {
         let (line, event) = event.map_err(|source| Failure::in_file(path, source))?;
         for checker in &mut checkers {
-            let seen = checker.observe(line, &event);
-            let seen = seen
-                .map_err(|why| format!("not a valid history of the {workload} workload: {why}"));
-            seen.map_err(|why| Failure::in_file(path, why))?;
+            if let Err(why) = checker.observe(line, &event) {
+                let message = format!("not a valid history of the {workload} workload: {why}");
+                return Err(Failure::in_file(path, message));
+            }
         }
         count += 1;
     }
+
     let torn_line = lines.torn();
     if count == 0 {
         return Err(match lines.into_torn() {
@@ -317,7 +265,11 @@ fn check_in_one_pass(
         });
     }
     let results = checkers.into_iter().map(|checker| checker.finish(budget));
-    Ok((results.collect(), count, torn_line))
+    Ok(Pass {
+        results: results.collect(),
+        events: count,
+        torn_line,
+    })
 }
 
 /// Runs the checks of `workload` on the history file of a run.
@@ -332,16 +284,19 @@ fn check_run_history(
     let ignored_window = guarantees.loss_window.map(|window| {
         format!("the plan's loss window of {window} applies only if the run directory is checked")
     });
+
     let mut results = Vec::new();
-    let mut events = 0;
-    let mut torn_line = None;
+    let mut last_pass = Pass::default();
     for group in checks.chunks(checks_per_pass(checks.len(), estimate_events(path))) {
         // Return the memory of the previous checks to the OS, which matters for long histories.
         release_free_memory();
-        let batch;
-        (batch, events, torn_line) = check_in_one_pass(path, workload.name, group, &budget)?;
-        results.extend(batch);
+        last_pass = check_in_one_pass(path, workload.name, group, &budget)?;
+        results.append(&mut last_pass.results);
     }
+    let Pass {
+        events, torn_line, ..
+    } = last_pass;
+
     let explanations = results
         .iter()
         .filter_map(|result| result.explanation.clone());
@@ -352,6 +307,7 @@ fn check_run_history(
         let reopen = || open_jsonl(path).map(|lines| lines.flatten().map(|(_, event)| Ok(event)));
         attach_operations(&mut findings, reopen)?;
     }
+
     Ok(CheckedFile {
         note: incomplete_run_warning(path),
         notes: Vec::from_iter(workload.unreadable_plan.clone().or(ignored_window)),

@@ -44,21 +44,25 @@ pub(crate) fn clean(args: &CleanArgs) -> Exit {
         }
     };
     directories.sort();
+
     let mut remover = Remover {
         is_dry: args.dry_run,
         ..Remover::default()
     };
     for directory in &directories {
         match orphaned_resources(directory) {
-            Ok(orphans) => orphans
-                .iter()
-                .for_each(|orphan| remover.remove_orphan(orphan)),
+            Ok(orphans) => {
+                for orphan in &orphans {
+                    remover.remove_orphan(orphan);
+                }
+            }
             Err(why) => remover.report_failure(&why),
         }
     }
     for directory in temporary_directories {
         remover.remove_orphan(&OrphanedResource::Directory(directory));
     }
+
     let removed = remover.removed;
     let failed = remover.failed;
     if remover.is_dry {
@@ -66,6 +70,7 @@ pub(crate) fn clean(args: &CleanArgs) -> Exit {
     } else {
         print_error_line(format_args!("{removed} leftovers removed, {failed} failed"));
     }
+
     if args.runs && runs.exists() {
         retention::prune(&runs, &directories, args, &mut remover);
     }
@@ -162,6 +167,7 @@ fn orphaned_resources(directory: &Path) -> Result<Vec<OrphanedResource>, String>
         let half_removed = is_free.then(|| OrphanedResource::Directory(directory.to_owned()));
         return Ok(half_removed.into_iter().collect());
     }
+
     let unread = |error| {
         format!(
             "{}: {error}",
@@ -176,12 +182,16 @@ fn orphaned_resources(directory: &Path) -> Result<Vec<OrphanedResource>, String>
         return Ok(Vec::new());
     }
     let mut orphans = Vec::from_iter(init_of(&processes).map(OrphanedResource::Init));
-    let mark = processes.mark.and_then(Mark::from_number);
-    let mark = mark.filter(|mark| mark.is_in_use());
-    orphans.extend(mark.map(OrphanedResource::Marked));
+    if let Some(mark) = processes.mark.and_then(Mark::from_number)
+        && mark.is_in_use()
+    {
+        orphans.push(OrphanedResource::Marked(mark));
+    }
+
     // No process of the run is visible from here, but one still holds the directory's lock.
     let is_running_elsewhere =
         orphans.is_empty() && lock_directory(directory).is_ok_and(|held| held.is_none());
+
     // A finished run cleans up its node data itself. For a killed run, remove the data but keep the
     // evidence.
     if !is_running_elsewhere && !is_finished(directory) {

@@ -2,8 +2,8 @@
 
 use crate::args::RESULTS;
 use crate::output::console::{exit_after_printing, print, print_error_line};
-use crate::plan::{Draft, SandboxSetting};
-use crate::target::Targets;
+use crate::plan::{Draft, MachineAdapter, SandboxSetting, validate};
+use crate::target::{Raft, Targets};
 use crate::verdict::Exit;
 use ordeal_nemesis::FaultClass;
 use ordeal_nemesis::doctor::{Row, Setting, examine_all, settings};
@@ -77,8 +77,9 @@ fn default_run(rows: &[Row], sandbox: SandboxSetting) -> Result<Vec<FaultClass>,
         ..Draft::default()
     };
     let fixed_seed = || 2;
-    let plan = draft.validate(&Targets::default(), fixed_seed);
+    let plan = validate(draft, &Targets::default(), fixed_seed);
     let mut plan = plan.map_err(|error| error.to_string())?;
+
     let is_available = |class: &FaultClass| {
         let mut rows = rows.iter().filter(|row| row.fault == *class);
         class.uses_admin_commands() || rows.any(Row::is_available)
@@ -91,14 +92,15 @@ fn default_run(rows: &[Row], sandbox: SandboxSetting) -> Result<Vec<FaultClass>,
         .find(|class| !is_available(class))
     {
         let missing: Vec<&Row> = rows.iter().filter(|row| row.fault == class).collect();
-        let is_regenerated = plan
-            .exclude_unavailable(&missing, &crate::target::Raft)
+        let is_regenerated = MachineAdapter::new(&mut plan, Some(&Raft))
+            .exclude_unavailable(&missing)
             .map_err(|error| error.to_string())?;
         if !is_regenerated || missing.is_empty() {
             return Err(format!("it needs {class} faults, which failed above"));
         }
         left_out.push(class);
     }
+
     probe_results_directory(Path::new("."))?;
     Ok(left_out)
 }

@@ -35,6 +35,7 @@ fn convert(args: &ExportArgs) -> Result<Exit, Failure> {
     let ahead = reading.by_ref().take(LOOKAHEAD).map(event);
     let ahead: Vec<Event> = ahead.collect::<Result<_, _>>()?;
     require_known_order(path, &reading)?;
+
     let is_empty = ahead.is_empty();
     let mut lines = EdnLines::with_lookahead(&ahead);
     let mut ahead = ahead.into_iter().map(Ok);
@@ -48,6 +49,7 @@ fn convert(args: &ExportArgs) -> Result<Exit, Failure> {
         }
     }
     require_known_order(path, &reading)?;
+
     let torn = reading.torn().map(super::check::truncated_line_warning);
     let note = incomplete_run_warning(path).map(str::to_owned);
     for warning in torn
@@ -57,6 +59,7 @@ fn convert(args: &ExportArgs) -> Result<Exit, Failure> {
     {
         print_error_line(format_args!("ordeal: {}: {warning}", printable::path(path)));
     }
+
     if is_empty {
         let why = "nothing to export: the history has no client operations";
         return Err(Failure::in_file(path, why));

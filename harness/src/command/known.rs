@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 /// exists.
 pub(super) fn file_for(plan: &Plan, named: Option<&Path>) -> Option<PathBuf> {
     let adjacent = || {
-        let file = plan.target_file()?.with_file_name(KNOWN_FILE);
+        let file = plan.cluster.target_file()?.with_file_name(KNOWN_FILE);
         file.symlink_metadata().is_ok().then_some(file)
     };
     named.map(Path::to_owned).or_else(adjacent)
@@ -51,6 +51,7 @@ pub(super) fn listed(
         return Ok(Vec::new());
     };
     let mut file = read(&path)?;
+
     let names = valid_names(&[others, &[plan]].concat());
     for warning in file.warnings(&plan.cluster.target, &names, &Date::today()) {
         let path = printable::path(&path);
@@ -73,7 +74,7 @@ fn valid_names(plans: &[&Plan]) -> ValidNames {
     }
 }
 
-/// Like [`listed`], without the entries that have expired.
+/// Returns the entries about the target of `plan` that have not expired, and prints warnings.
 pub(super) fn applicable(plan: &Plan, named: Option<&Path>) -> Result<Vec<KnownEntry>, Failure> {
     let mut entries = listed(plan, &[], named)?;
     let today = Date::today();

@@ -34,6 +34,7 @@ fn all(targets: &Targets) -> String {
         let options = options.map(|(name, choice)| (name, choice.describe()));
         out += &section(&format!("options of {}", system.name), options);
     }
+
     let workloads = WorkloadName::all();
     let workloads = workloads.map(|workload| {
         (
@@ -47,6 +48,7 @@ fn all(targets: &Targets) -> String {
         (name, names.join(", "))
     });
     out += &section("workloads supported by each target", served);
+
     let nemeses = Nemesis::ALL.map(|nemesis| (nemesis.name(), nemesis.description()));
     let sweep = "kill or cut power at each kind of disk operation, on one node and on all";
     out += &section(
@@ -58,6 +60,7 @@ fn all(targets: &Targets) -> String {
         .map(|theme| (theme.name, theme.summary));
     out += &section("themes (`ordeal list NAME` prints one)", themes);
     out += &section("scenarios", plan::summaries());
+
     for target in targets.iter() {
         let commands = target.orders(&[]).into_iter();
         let commands: Vec<String> = commands.map(|kind| kind.to_string()).collect();
@@ -73,6 +76,7 @@ fn all(targets: &Targets) -> String {
             target.defects(),
         );
     }
+
     let models = ModelName::ALL
         .iter()
         .map(|(name, model)| (name, model.summary()));
@@ -95,7 +99,7 @@ fn served_by_each(targets: &Targets) -> Vec<(String, Vec<WorkloadName>)> {
     let built_in_systems = built_in_systems(targets).map(|system| (system.name, system.workloads));
     let all = own.chain(built_in_systems).map(|(name, served)| {
         let can_run = |workload: &WorkloadName| {
-            served.contains(workload) || workload.is_mix() && served.len() > 1
+            served.contains(workload) || (workload.is_mix() && served.len() > 1)
         };
         let workloads = WorkloadName::all().filter(can_run);
         (name, workloads.collect())

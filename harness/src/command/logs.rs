@@ -29,20 +29,14 @@ pub(crate) fn logs(args: &LogsArgs) -> Result<Exit, Failure> {
         ))
     };
     let path = resolve_run(&args.run).ok_or_else(no_run)?;
+
     let logs = NodeLogs::open(&path);
     let (events, names) = events(&path);
     let known = Vec::from_iter(logs.nodes().map(|node| names.of(node)));
-    let find = |wanted: &String| {
-        let is_wanted = |name: &&String| *name == wanted || name.strip_prefix('n') == Some(wanted);
-        known.iter().find(is_wanted).cloned().ok_or_else(|| {
-            let wanted = printable::line(wanted);
-            let known = known.join(" ");
-            Failure::usage(format!(
-                "--node {wanted}: the nodes with a log are [{known}]"
-            ))
-        })
-    };
-    let nodes: Vec<String> = args.nodes.iter().map(find).collect::<Result<_, _>>()?;
+    let nodes = args.nodes.iter().map(|wanted| find_node(wanted, &known));
+    let nodes = nodes.collect::<Result<Vec<_>, _>>()?;
+    let is_wanted = |node: &str| nodes.is_empty() || nodes.contains(&node);
+
     if known.is_empty() {
         print_error_line(format_args!("ordeal: {shown} has no logs of nodes"));
     } else if !logs.has_times() {
@@ -54,17 +48,14 @@ pub(crate) fn logs(args: &LogsArgs) -> Result<Exit, Failure> {
         }
         print_error_line(format_args!("ordeal: {problem}, so they are not merged"));
     }
+
     let during = args.around.map_or(Time(0)..Time(u64::MAX), |time| {
         let time = nanos(time);
         let within = nanos(args.within);
         Time(time.saturating_sub(within))..Time(time.saturating_add(within).saturating_add(1))
     });
-    let is_shown = |entry: &&Entry| {
-        nodes.is_empty()
-            || entry
-                .node()
-                .is_none_or(|node| nodes.iter().any(|wanted| wanted == node))
-    };
+
+    let is_shown = |entry: &&Entry| entry.node().is_none_or(is_wanted);
     let print_slice = |slice: Range<Time>| {
         let lines = logs.lines(&slice);
         let events = events.iter().filter(|event| slice.contains(&event.time));
@@ -75,12 +66,16 @@ pub(crate) fn logs(args: &LogsArgs) -> Result<Exit, Failure> {
             .map(|entry| format!("{entry}\n"));
         print(&lines.collect::<String>())
     };
-    let mut printed = Ok(());
     if logs.has_times() {
-        printed = in_slices(&logs, during, print_slice);
-    } else {
-        let all = logs.nodes().map(|node| (node, names.of(node)));
-        for (node, name) in all.filter(|(_, name)| nodes.is_empty() || nodes.contains(name)) {
+        let printed = in_slices(&logs, during, print_slice);
+        return Ok(exit_after_printing(printed, Exit::Valid));
+    }
+
+    // Without times, the logs are printed one after another.
+    let mut printed = Ok(());
+    for node in logs.nodes() {
+        let name = names.of(node);
+        if is_wanted(&name) {
             logs.read(node, &during, |line| {
                 printed = print(&format!("{name:<3} {}\n", line.text));
                 printed.is_ok()
@@ -88,6 +83,19 @@ pub(crate) fn logs(args: &LogsArgs) -> Result<Exit, Failure> {
         }
     }
     Ok(exit_after_printing(printed, Exit::Valid))
+}
+
+/// Returns the `known` node that the user means by `wanted`, which may omit the leading `n`.
+fn find_node<'a>(wanted: &str, known: &'a [String]) -> Result<&'a str, Failure> {
+    let mut names = known.iter().map(String::as_str);
+    let found = names.find(|name| *name == wanted || name.strip_prefix('n') == Some(wanted));
+    found.ok_or_else(|| {
+        let wanted = printable::line(wanted);
+        let known = known.join(" ");
+        Failure::usage(format!(
+            "--node {wanted}: the nodes with a log are [{known}]"
+        ))
+    })
 }
 
 /// Returns the events of the run at `path` and the names of its nodes. An error is only reported,
@@ -98,9 +106,13 @@ fn events(path: &Path) -> (Vec<Entry>, NodeNames) {
         let events = with_report(&run.directory, &run.evidence, &verdict, events_of)?;
         Ok((events, run.evidence.plan.node_names()))
     };
-    let read = is_finished(path).then(read);
-    read.and_then(|result| result.map_err(Failure::report).ok())
-        .unwrap_or_default()
+    if !is_finished(path) {
+        return Default::default();
+    }
+    read().unwrap_or_else(|failure| {
+        failure.report();
+        Default::default()
+    })
 }
 
 /// Calls `visit` with consecutive parts of the interval `rest`, which bounds the memory.

@@ -15,6 +15,8 @@ pub(super) fn maelstrom(command: &MaelstromCommand, targets: &Targets) -> ExitCo
         MaelstromCommand::Node { command } => return run_node(command),
         MaelstromCommand::Test(args) => args,
     };
+
+    // The test is a run with the default flags and the translated settings.
     let Command::Run(mut run_args) = Cli::parse_from(["ordeal", "run"]).command else {
         unreachable!("the arguments name the `run` command");
     };
@@ -24,6 +26,7 @@ pub(super) fn maelstrom(command: &MaelstromCommand, targets: &Targets) -> ExitCo
     };
     run_args.results.clone_from(&args.results);
     run_args.dry_run = args.dry_run;
+
     // Many published command lines have this typo.
     if let Some(argument) = args
         .arguments
@@ -38,6 +41,7 @@ pub(super) fn maelstrom(command: &MaelstromCommand, targets: &Targets) -> ExitCo
     for note in args.jepsen.notes(args.node_count.is_some()) {
         print_error_line(format_args!("ordeal: note: {note}"));
     }
+
     if args.jepsen.test_count == 1 || args.dry_run {
         return run::run(&run_args, targets, None).code().into();
     }

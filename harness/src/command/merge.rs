@@ -26,6 +26,7 @@ pub(crate) fn merge(args: &MergeArgs) -> Result<Exit, Failure> {
     }
     let baseline = args.baseline.as_deref().map(StoredCampaign::read);
     let baseline = baseline.transpose()?;
+
     // If the directory cannot be created, the error is reported after the summary.
     let into = fs::create_dir_all(&args.into).and_then(|()| args.into.canonicalize());
     let into = into.unwrap_or_else(|_| absolute(&args.into));
@@ -37,6 +38,8 @@ pub(crate) fn merge(args: &MergeArgs) -> Result<Exit, Failure> {
             ..outcome.clone()
         }));
     }
+
+    // A run without an outcome was either skipped by a shard's budget, or is missing.
     let mut summary = Summary::of(&first.cases, &outcomes);
     let skipped = parts.iter().flat_map(|part| &part.skipped);
     let skipped = BTreeSet::from_iter(skipped.map(CaseEntry::run));
@@ -44,6 +47,7 @@ pub(crate) fn merge(args: &MergeArgs) -> Result<Exit, Failure> {
     let (skipped, missing): (Vec<_>, Vec<_>) =
         unfinished.partition(|case| skipped.contains(&case.run()));
     summary.missing = missing.len();
+
     let state = State {
         known: parts
             .iter()
@@ -59,6 +63,7 @@ pub(crate) fn merge(args: &MergeArgs) -> Result<Exit, Failure> {
         (SKIPPED, to_lines(&skipped)),
         (STATE, state.to_json()),
     ];
+
     let name = name_of(&first.directory);
     let view = CampaignView::new(&name, &summary, &state, baseline.as_ref());
     let view = view.incomplete(incomplete(missing.len(), skipped.len()));
@@ -80,6 +85,7 @@ fn require_same_campaign(
         let why = format!("{list} lists no runs; run that shard again");
         return Err(Failure::usage(why));
     }
+
     let builds = &first.state.builds;
     let other_builds = &part.state.builds;
     if builds.is_empty() != other_builds.is_empty() {
@@ -105,6 +111,7 @@ fn require_same_campaign(
             print_error_line(format_args!("ordeal: note: {builds}{changes}"));
         }
     }
+
     if first.cases != part.cases {
         return Err(Failure::usage(format!(
             "{first_shown} and {shown} belong to different campaigns: their lists of runs differ"

@@ -20,7 +20,7 @@ use crate::config::unreadable::with_fix;
 use crate::failure::Failure;
 use crate::finding::axis::Axis;
 use crate::output::console::{exit_after_printing, print, print_error_line};
-use crate::plan::{self, Draft};
+use crate::plan::{self, Draft, Validated};
 use crate::target::{DefectNotes, Raft, Target as _, Targets};
 use crate::verdict::{Exit, Verdict};
 use ordeal_checker::verdict::Validity;
@@ -60,7 +60,9 @@ impl MutantOutcome {
     }
 
     fn is_of(&self, run: &MutantRun, time_ms: u64) -> bool {
-        (&self.defect, self.seed, self.time_ms) == (&run.defect, run.seed, time_ms)
+        self.defect == run.defect
+            && self.seed == run.seed
+            && self.time_ms == time_ms
             && self.black_box == run.black_box
     }
 }
@@ -96,7 +98,7 @@ fn jobs(args: &MutantsArgs, defects: &[&str]) -> Vec<Vec<MutantRun>> {
 }
 
 /// Returns the runs of `job` that are still needed, given the outcomes in `done`. A hit with the
-/// trace on says nothing about the runs without it.
+/// trace on does not settle the runs without it.
 fn remaining(job: &[MutantRun], done: &[MutantOutcome], time_ms: u64) -> Vec<MutantRun> {
     let outcome = |run: &MutantRun| done.iter().find(|outcome| outcome.is_of(run, time_ms));
     let hits: Vec<_> = job
@@ -135,7 +137,9 @@ fn measure_and_write(args: &MutantsArgs, targets: &Targets) -> Result<table::Tab
         // Validate the file before the runs, which take a long time.
         page_with(path, "")?;
     }
-    let (outcomes, defects) = measure(args, targets)?;
+
+    let defects = selected_defects(args, targets)?;
+    let outcomes = measure(args, targets, &defects)?;
     let table = table::table(&outcomes, &defects, args);
     write(&args.results.join("mutants.md"), &table.text)?;
     if let Some(path) = &args.update {
@@ -152,10 +156,8 @@ struct Mutant {
     notes: DefectNotes,
 }
 
-fn measure(
-    args: &MutantsArgs,
-    targets: &Targets,
-) -> Result<(Vec<MutantOutcome>, Vec<Mutant>), Failure> {
+/// Returns the defects that `args` name, or else all that the target has.
+fn selected_defects(args: &MutantsArgs, targets: &Targets) -> Result<Vec<Mutant>, Failure> {
     names::exact("target", &args.target, targets.names())?;
     let target = targets.get(&args.target);
     let Some(target) = target.filter(|target| !target.defects().is_empty()) else {
@@ -168,6 +170,7 @@ fn measure(
         let why = format!("cannot turn off the trace of target {name}; remove --trace");
         return Err(Failure::usage(why));
     }
+
     let all = target.defects();
     for name in &args.defects {
         names::exact("defect", name, all.iter().map(|(name, _)| *name))?;
@@ -181,9 +184,18 @@ fn measure(
         summary,
         notes: target.defect_notes(name),
     };
-    let defects: Vec<Mutant> = defects.map(mutant).collect();
+    Ok(defects.map(mutant).collect())
+}
+
+/// Executes the runs of `defects` that the journal lacks, and returns the outcomes of all.
+fn measure(
+    args: &MutantsArgs,
+    targets: &Targets,
+    defects: &[Mutant],
+) -> Result<Vec<MutantOutcome>, Failure> {
     let names: Vec<&str> = defects.iter().map(|mutant| mutant.name).collect();
     let jobs = jobs(args, &names);
+
     let directory = args.results.join("mutants");
     let _held = campaign::claim(&directory)?;
     let path = args.results.join("mutants.jsonl");
@@ -196,10 +208,11 @@ fn measure(
         journal: Journal::open(path.clone()).map_err(Failure::writing(&path))?,
     };
     runner.work(&jobs)?;
+
     let runs = jobs.concat();
     let mut outcomes = runner.journal.done();
     outcomes.retain(|outcome| runs.iter().any(|run| outcome.is_of(run, runner.time_ms)));
-    Ok((outcomes, defects))
+    Ok(outcomes)
 }
 
 /// Executes the runs and records their outcomes.
@@ -231,6 +244,7 @@ impl MutantRunner<'_> {
                 self.journal.path().display()
             ));
         }
+
         let parallelism = Parallelism::new(Some(self.args.jobs));
         let work = || {
             self.pool
@@ -247,9 +261,8 @@ impl MutantRunner<'_> {
         }
     }
 
-    /// Returns the default plan for the run's seed with its defect enabled, and whether the
-    /// schedule may be regenerated.
-    fn plan(&self, run: &MutantRun) -> Result<(String, bool), Failure> {
+    /// Returns the default plan for the run's seed, with its defect enabled.
+    fn plan(&self, run: &MutantRun) -> Result<Validated, Failure> {
         let draft = Draft {
             target: Some(self.args.target.clone()),
             time: self.args.time,
@@ -257,23 +270,25 @@ impl MutantRunner<'_> {
             stop_on_violation: Some(true),
             ..Draft::default()
         };
-        let generate = |draft| plan::over(draft, Draft::default(), self.targets, || run.seed);
-        let (mut plan, mut is_generated) = generate(draft.clone())?;
+        let generate =
+            |draft| plan::validate_with_flags(draft, Draft::default(), self.targets, || run.seed);
+        let mut validated = generate(draft.clone())?;
 
         // A flag replaces the settings that the seed selects, so they are repeated. The plan is
         // generated again, because its faults must not wait for events.
         if run.black_box {
-            let mut node_flags = plan.cluster.node_flags.clone();
+            let cluster = &validated.plan.cluster;
+            let mut node_flags = cluster.node_flags.clone();
             node_flags.push(NO_TRACE.to_owned());
-            (plan, is_generated) = generate(Draft {
-                nodes: Some(plan.cluster.nodes.into()),
+            validated = generate(Draft {
+                nodes: Some(cluster.nodes.into()),
                 node_flags: Some(node_flags),
                 ..draft
             })?;
         }
 
-        plan.cluster.defects.extend(run.defect.clone());
-        Ok((plan.to_toml(), is_generated))
+        validated.plan.cluster.defects.extend(run.defect.clone());
+        Ok(validated)
     }
 
     /// Executes the first run of `job`, and requeues those that are still needed.
@@ -298,26 +313,31 @@ impl MutantRunner<'_> {
         let mode = if run.black_box { "-no-trace" } else { "" };
         let directory = format!("{name}-{}-{}ms{mode}", run.seed, self.time_ms);
         let directory = self.directory.join(directory);
-        let (plan, is_generated) = self.plan(run)?;
+
+        let Validated { plan, is_generated } = self.plan(run)?;
         let options = ChildOptions {
             is_generated,
             ..ChildOptions::default()
         };
-        let verdict = match campaign::run(&self.pool, &plan, &options, &directory)? {
-            ChildRun::Checked(checked) => checked.1,
+        let verdict = match campaign::run(&self.pool, &plan.to_toml(), &options, &directory)? {
+            ChildRun::Checked(checked) => checked.verdict,
             ChildRun::Interrupted => return Ok(None),
-            ChildRun::Failed(summary, _) => return Err(campaign::no_verdict(&summary, &directory)),
+            ChildRun::Failed { message, .. } => {
+                return Err(campaign::no_verdict(&message, &directory));
+            }
         };
         if verdict.signal.is_some() {
             return Ok(None);
         }
+
         // Keep the files of a control run that is not valid, because the false alarm may not recur.
         let is_suspect = run.defect.is_none() && verdict.exit() != Exit::Valid;
         if !self.args.keep && !is_suspect {
             // The plan remains, so the run can be repeated.
-            drop(fs::remove_dir_all(directory.join("runs")));
+            let _ = fs::remove_dir_all(directory.join("runs"));
         }
-        let (by, summary): (_, Vec<_>) = found_by(&verdict).unzip();
+
+        let (by, summaries): (_, Vec<_>) = found_by(&verdict).unzip();
         let unknown = verdict
             .all_axes()
             .find(|(_, result)| result.validity == Validity::Unknown);
@@ -330,7 +350,7 @@ impl MutantRunner<'_> {
             exit: verdict.exit().code(),
             by,
             took_ms: verdict.timing.main_ms,
-            summary: summary
+            summary: summaries
                 .into_iter()
                 .next()
                 .or(unknown_summary)

@@ -14,14 +14,14 @@ use crate::args::ReplayArgs;
 use crate::campaign::{Rate, RunPool, Tally};
 use crate::failure::Failure;
 use crate::output::console::{exit_after_printing, print, print_error_line};
-use crate::plan::DiskSetting;
+use crate::plan::{DiskSetting, Variants};
 use crate::target::Targets;
 use crate::verdict::Exit;
 use confirm::Replay;
 use std::fmt::Write as _;
 use subject::{Subject, deadline, no_signals};
 
-/// The exit code that makes `git bisect run` stop. Any code below 128 would judge the commit.
+/// The exit code that makes `git bisect run` stop. Any code below 128 would rate the commit.
 pub(super) const ABORT_BISECTION: u8 = 128 | 64;
 /// The exit code that makes `git bisect run` skip a commit.
 const SKIP_COMMIT: u8 = 125;
@@ -65,8 +65,12 @@ pub(crate) fn bisect(args: &ReplayArgs, targets: &Targets) -> u8 {
 
 fn execute(args: &ReplayArgs, targets: &Targets) -> Result<Exit, ReplayFailure> {
     let is_confirming = args.confirm || args.bisect;
-    let budget = (args.rerun.budget).or(is_confirming.then_some(confirm::BUDGET));
+    let budget = args
+        .rerun
+        .budget
+        .or(is_confirming.then_some(confirm::BUDGET));
     let pool = RunPool::strict(deadline(budget));
+
     let subject = Subject::open(&args.rerun)?;
     let plan = subject.plan_on(args.target.as_deref(), &args.options, targets);
     let plan = plan.map_err(|failure| ReplayFailure {
@@ -74,9 +78,13 @@ fn execute(args: &ReplayArgs, targets: &Targets) -> Result<Exit, ReplayFailure> 
         is_about_commit: true,
     })?;
     let (plan, omitted) = match args.disk {
-        Some(disk) => plan.move_to(disk).map_err(Failure::from)?,
+        Some(disk) => {
+            let moved = Variants::of(&plan).on_disk(disk).map_err(Failure::from)?;
+            (moved.plan, moved.omitted_faults)
+        }
         None => (plan, None),
     };
+
     if args.pause_on_violation {
         super::run::check_pause(&plan)?;
     }
@@ -84,6 +92,7 @@ fn execute(args: &ReplayArgs, targets: &Targets) -> Result<Exit, ReplayFailure> 
     if args.pause_on_violation {
         return Ok(paused::replay_until_paused(&replays, &plan, args.times)?);
     }
+
     let replay = Replay::new(args, &subject, &replays, plan, targets)?;
     let announced = print(&replay.describe_builds());
     let work = || {
@@ -94,6 +103,7 @@ fn execute(args: &ReplayArgs, targets: &Targets) -> Result<Exit, ReplayFailure> 
         }
     };
     let (mut text, exit) = pool.listening(work).map_err(no_signals)?;
+
     if let Some(faults) = omitted {
         let _ = writeln!(
             text,
@@ -113,6 +123,7 @@ fn measure(replay: &Replay<'_>, args: &ReplayArgs) -> (String, Exit) {
         false
     };
     let (tally, result) = replay.measure_rate(args.times, report);
+
     let rate = tally.rate;
     let mut text = match args.disk {
         Some(DiskSetting::Real(real)) => format!("on {real}, {sought} recurred in {rate}\n"),
@@ -122,6 +133,7 @@ fn measure(replay: &Replay<'_>, args: &ReplayArgs) -> (String, Exit) {
         text += &replay.describe_absence(rate.runs);
     }
     text += &replay.describe_runs(&tally);
+
     let failed = result.err().map(Failure::report);
     let exit = exit_for(rate);
     (text, failed.map_or(exit, |failed| exit.worse(failed)))

@@ -22,7 +22,7 @@ use crate::output::printable;
 use crate::plan::{Plan, PlanError, ResolvedPlan};
 use crate::prompt::Prompt;
 use crate::report::{self, Report};
-use crate::run::{self, Limit, Provider, RunError, RunSetting, on_signals};
+use crate::run::{self, Provider, RunError, RunSetting, on_signals};
 use crate::store::StoreError;
 use crate::target::Targets;
 use crate::time::clock::RunClock;
@@ -32,7 +32,6 @@ use dry_run::dry_run;
 use nix::sys::prctl::set_pdeathsig;
 use nix::sys::signal::Signal;
 use nix::unistd::getppid;
-use ordeal_checker::budget::Budget;
 use ordeal_checker::render::counted;
 use ordeal_workloads::check::DEFAULT_BUDGET;
 use ordeal_workloads::workload::Workload;
@@ -83,7 +82,7 @@ pub(crate) fn run(args: &RunArgs, targets: &Targets, provider: Option<&Arc<dyn P
     {
         return Exit::Interrupted(Signal::SIGKILL as u8);
     }
-    run_or_report_failure(args, targets, provider, make_plan, None)
+    RunCommand::start(args, targets, provider).execute(make_plan, None)
 }
 
 /// Executes `ordeal scenario` and returns its exit status. Prints a note if the scenario expects a
@@ -100,7 +99,7 @@ pub(crate) fn scenario(
         );
         return Exit::Usage;
     }
-    run_or_report_failure(&args.run, targets, provider, make_scenario_plan, None)
+    RunCommand::start(&args.run, targets, provider).execute(make_scenario_plan, None)
 }
 
 /// Executes `ordeal session` and returns its exit status.
@@ -114,11 +113,9 @@ pub(crate) fn session(
             "{flag} does not apply to a session, whose lines decide what happens; remove it"
         )));
     }
-    let prompt = Some(Prompt::new(args.json));
-    let make = session::make_session_plan;
-    Ok(run_or_report_failure(
-        &args.run, targets, provider, make, prompt,
-    ))
+    let prompt = Prompt::new(args.json);
+    let command = RunCommand::start(&args.run, targets, provider);
+    Ok(command.execute(session::make_session_plan, Some(prompt)))
 }
 
 /// Makes the kernel kill this process when `parent` exits. Returns false if it already has.
@@ -127,17 +124,42 @@ fn bind_to_parent(parent: u32) -> bool {
     is_bound && u32::try_from(getppid().as_raw()) == Ok(parent)
 }
 
-type PlanBuilder = fn(&RunArgs, &Targets) -> Result<RequestedPlan, PlanError>;
+/// A function that builds the plan that a subcommand's arguments request.
+type MakePlan = fn(&RunArgs, &Targets) -> Result<RequestedPlan, PlanError>;
 
-fn run_or_report_failure(
-    args: &RunArgs,
-    targets: &Targets,
-    provider: Option<&Arc<dyn Provider>>,
-    make: PlanBuilder,
-    prompt: Option<Prompt>,
-) -> Exit {
-    let clock = RunClock::start();
-    try_run(args, targets, provider, clock, make, prompt).unwrap_or_else(|failure| {
+/// One run, from its command line to its exit status.
+struct RunCommand<'a> {
+    args: &'a RunArgs,
+    targets: &'a Targets,
+    /// The replacement for this machine, in tests.
+    provider: Option<&'a Arc<dyn Provider>>,
+    clock: RunClock,
+}
+
+impl<'a> RunCommand<'a> {
+    /// Starts the run's clock.
+    fn start(
+        args: &'a RunArgs,
+        targets: &'a Targets,
+        provider: Option<&'a Arc<dyn Provider>>,
+    ) -> Self {
+        let clock = RunClock::start();
+        RunCommand {
+            args,
+            targets,
+            provider,
+            clock,
+        }
+    }
+
+    /// Builds and runs the plan, and reports its verdict or the reason why there is none. A session
+    /// passes its `prompt`.
+    fn execute(&self, make_plan: MakePlan, prompt: Option<Prompt>) -> Exit {
+        let failure = match self.try_execute(make_plan, prompt) {
+            Ok(exit) => return exit,
+            Err(failure) => failure,
+        };
+
         let no_verdict_reason = failure.no_verdict_reason;
         let exit = failure.report();
         if let Some(reason) = no_verdict_reason {
@@ -148,104 +170,106 @@ fn run_or_report_failure(
             );
         }
         exit
-    })
-}
+    }
 
-fn try_run(
-    args: &RunArgs,
-    targets: &Targets,
-    provider: Option<&Arc<dyn Provider>>,
-    clock: RunClock,
-    make: PlanBuilder,
-    prompt: Option<Prompt>,
-) -> Result<Exit, Failure> {
-    let RequestedPlan {
-        mut plan,
-        is_generated,
-        origin,
-    } = make(args, targets)?;
-    if args.target_file.is_some()
-        && let Some(system) = &mut plan.cluster.system
-    {
-        system.source.clone_from(&args.target_file);
-    }
-    let known = known::applicable(&plan, args.campaign.known.as_deref())?;
-    if args.dry_run {
-        return print_dry_run(args, &plan, is_generated, origin);
-    }
-    let interaction = session::interaction(args, &plan, prompt)?;
-    let restore_terminal = || {
-        if let Some(interaction) = &interaction {
-            interaction.prompt.restore_terminal();
+    fn try_execute(&self, make_plan: MakePlan, prompt: Option<Prompt>) -> Result<Exit, Failure> {
+        let args = self.args;
+        let RequestedPlan {
+            mut plan,
+            is_generated,
+            origin,
+        } = make_plan(args, self.targets)?;
+        if args.target_file.is_some()
+            && let Some(system) = &mut plan.cluster.system
+        {
+            system.source.clone_from(&args.target_file);
         }
-    };
-    approval::permit_faults(&plan, args.allow_faults)?;
-    let is_approved = match args.with_parent {
-        // The parent has already shown the commands.
-        Some(_) => approval::is_approved(&plan),
-        None => approval::admit(&plan, origin, args.yes)?,
-    };
+        let known = known::applicable(&plan, args.campaign.known.as_deref())?;
+        if args.dry_run {
+            return self.print_dry_run(&plan, is_generated, origin);
+        }
 
-    let options = RunOptions {
-        is_generated,
-        results: &args.results,
-        clock,
-        limit: args.campaign.limit,
-    };
-    let suspension = interaction.is_some().then(BlockedSuspension::new);
-    let (plan, mut setting) = set_up(plan, options, targets, provider, restore_terminal)?;
-    drop(suspension);
+        let interaction = session::interaction(args, &plan, prompt)?;
+        approval::permit_faults(&plan, args.allow_faults)?;
+        let is_approved = match args.with_parent {
+            // The parent has already shown the commands.
+            Some(_) => approval::is_approved(&plan),
+            None => approval::admit(&plan, origin, args.yes)?,
+        };
 
-    if is_approved {
-        approval::approve_stored(setting.directory.path());
+        // For a local cluster, `set_up` returns in a new process inside the sandbox.
+        let options = RunOptions {
+            is_generated,
+            results: &args.results,
+            clock: self.clock,
+            limit: args.campaign.limit,
+        };
+        let restore_terminal = || {
+            if let Some(interaction) = &interaction {
+                interaction.prompt.restore_terminal();
+            }
+        };
+        let suspension = interaction.is_some().then(BlockedSuspension::new);
+        let (resolved, mut setting) =
+            set_up(plan, options, self.targets, self.provider, restore_terminal)?;
+        drop(suspension);
+
+        if is_approved {
+            approval::approve_stored(setting.directory.path());
+        }
+        if let Some(definition) = &resolved.plan.clients.custom {
+            custom::try_programs(definition)?;
+        }
+
+        setting.rerun = rerun(args, &resolved.plan);
+        setting.is_verbose = args.verbose;
+        setting.known = known;
+        setting.interaction = interaction;
+        print_error_line(header(&resolved, &setting));
+        self.run_and_conclude(resolved, &setting)
     }
-    if let Some(definition) = &plan.plan.clients.custom {
-        custom::try_programs(definition)?;
-    }
-    setting.rerun = rerun(args, &plan.plan);
-    setting.is_verbose = args.verbose;
-    setting.known = known;
-    setting.interaction = interaction;
-    print_error_line(header(&plan, &setting));
-    run_and_conclude(plan, &setting, provider, args.keep_data)
-}
 
-fn run_and_conclude(
-    plan: ResolvedPlan,
-    setting: &RunSetting,
-    provider: Option<&Arc<dyn Provider>>,
-    keep_data: bool,
-) -> Result<Exit, Failure> {
-    let expected_exit = plan.plan.faults.expected_exit();
-    // An external cluster must be healed, however long that takes.
-    let can_abort = provider.is_none() && plan.plan.capabilities().needs_sandbox;
-    let deadline = can_abort.then(|| Deadline::enforce(setting));
-    let runtime = match provider {
-        None => runtime_with_signals(setting),
-        Some(_) => Builder::new_current_thread().enable_time().build(),
-    };
-    let runtime = runtime.map_err(runtime_failure)?;
-    let mut evidence = runtime.block_on(run_plan(plan, setting, keep_data))?;
-    let (verdict, stored) = store_and_check(&mut evidence, setting)?;
-    drop(deadline);
-    note_unexpected_exit(expected_exit, &verdict);
-    conclude(setting, &evidence, &verdict, stored, keep_data)
-}
+    fn print_dry_run(
+        &self,
+        plan: &Plan,
+        is_generated: bool,
+        origin: Origin,
+    ) -> Result<Exit, Failure> {
+        // Listing operations executes the generator of a custom workload.
+        if self.args.operations > 0 && origin == Origin::Plan {
+            approval::require_workload(plan.clients.custom.as_ref(), self.args.yes)?;
+        }
 
-fn print_dry_run(
-    args: &RunArgs,
-    plan: &Plan,
-    is_generated: bool,
-    origin: Origin,
-) -> Result<Exit, Failure> {
-    // Listing operations executes the generator of a custom workload.
-    if args.operations > 0 && origin == Origin::Plan {
-        approval::require_workload(plan.clients.custom.as_ref(), args.yes)?;
+        let workload = plan.load();
+        let text = dry_run(plan, is_generated, &*workload, self.args.operations);
+        workload_error(&*workload)?;
+        Ok(exit_after_printing(print_document(&text), Exit::Valid))
     }
-    let workload = plan.load();
-    let text = dry_run(plan, is_generated, &*workload, args.operations);
-    workload_error(&*workload)?;
-    Ok(exit_after_printing(print_document(&text), Exit::Valid))
+
+    fn run_and_conclude(
+        &self,
+        resolved: ResolvedPlan,
+        setting: &RunSetting,
+    ) -> Result<Exit, Failure> {
+        let keep_data = self.args.keep_data;
+        let expected_exit = resolved.plan.faults.expected_exit();
+
+        // An external cluster must be healed, however long that takes.
+        let can_abort = self.provider.is_none() && resolved.plan.capabilities().needs_sandbox;
+        let deadline = can_abort.then(|| Deadline::enforce(setting));
+        let runtime = match self.provider {
+            None => runtime_with_signals(setting),
+            Some(_) => Builder::new_current_thread().enable_time().build(),
+        };
+        let runtime = runtime.map_err(runtime_failure)?;
+
+        let mut evidence = runtime.block_on(run_plan(resolved, setting, keep_data))?;
+        let (verdict, stored) = store_and_check(&mut evidence, setting)?;
+        drop(deadline);
+
+        note_unexpected_exit(expected_exit, &verdict);
+        conclude(setting, &evidence, &verdict, stored, keep_data)
+    }
 }
 
 /// Returns the lines that a run prints before it starts.
@@ -260,6 +284,7 @@ fn header(plan: &ResolvedPlan, setting: &RunSetting) -> String {
         ("limit", setting.limit.map(|limit| limit.total.to_string())),
         ("results", Some(printable::path(setting.directory.path()))),
     ];
+
     let mut header = format!("ordeal {}\n{plan}", setting.directory.name());
     for (label, text) in lines {
         if let Some(text) = text {
@@ -293,6 +318,7 @@ fn conclude(
         }
         failure.report();
     }
+
     Ok(match &setting.interaction {
         Some(interaction) => session::conclude(setting, interaction, verdict),
         None => verdict.exit_status(),
@@ -314,7 +340,7 @@ fn note_unexpected_exit(expected: Option<u8>, verdict: &Verdict) {
     }
 }
 
-/// Returns a random seed of at most six digits, which is easy to read and retype. It is no
+/// Returns a random seed of at most six digits, which is easy to read and retype. It is not a
 /// multiple of 3, because those seeds select unusual cluster sizes.
 pub(super) fn fresh_seed() -> u64 {
     let random = SysRng
@@ -345,8 +371,10 @@ fn runtime_with_signals(setting: &RunSetting) -> io::Result<Runtime> {
         {
             return;
         }
+
         let number = signal as u8;
-        if !interrupt.request(number) {
+        let is_first_signal = interrupt.request(number);
+        if !is_first_signal {
             print_error_line("ordeal: interrupted again; exiting without a verdict");
             std::process::exit(i32::from(Exit::Interrupted(number).code()));
         }
@@ -372,6 +400,7 @@ async fn run_plan(
         Ok(evidence) => return Ok(evidence),
         Err(error) => error,
     };
+
     match (&error, setting.interrupt.signal()) {
         (RunError::InterruptedEarly, Some(signal)) => {
             if !keep_data {
@@ -380,8 +409,8 @@ async fn run_plan(
             Err(Failure::new(Exit::Interrupted(signal), error))
         }
         (RunError::Unfit(_), _) => {
-            // No node has started. The error matters more than a directory that stays.
-            drop(setting.directory.discard());
+            // No node has started. A failure to remove the directory must not hide the error.
+            let _ = setting.directory.discard();
             Err(error.into())
         }
         _ => Err(error.into()),
@@ -400,22 +429,21 @@ fn store_and_check(
             .write(RECORD_FILE, &evidence.record.to_json())
     };
     let mut stored = store(evidence);
+
     print_error_line(format_args!(
         "checking {}…",
         counted(evidence.history.len(), "event")
     ));
     let name = setting.directory.name();
     let workload = &*setting.workload;
-    let left = |limit: Limit| limit.total.0.saturating_sub(setting.clock.elapsed());
-    let budget = Budget {
-        // The other half is for the checks that need no search.
-        wall_max: setting
-            .limit
-            .map(|limit| left(limit) / 2)
-            .or(DEFAULT_BUDGET.wall_max),
-        ..DEFAULT_BUDGET
-    };
+    let mut budget = DEFAULT_BUDGET;
+    if let Some(limit) = setting.limit {
+        // The searches get half of the remaining time, and the other checks the rest.
+        let remaining = limit.total.0.saturating_sub(setting.clock.elapsed());
+        budget.wall_max = Some(remaining / 2);
+    }
     let mut verdict = check_run(&name, evidence, workload, &budget)?.verdict;
+
     // A signal that arrives during checking must also stop a series of runs.
     let signal = setting.interrupt.signal();
     if signal != evidence.record.signal {
@@ -430,16 +458,14 @@ fn store_and_check(
 mod tests {
     use super::*;
     use crate::args::{Cli, Command};
-    use crate::plan::Draft;
+    use crate::plan::{Draft, validate};
     use clap::Parser;
 
     #[test]
     fn stored_schedule_is_fixed_unless_marked_as_generated() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("plan.toml");
-        let generated = Draft::default()
-            .validate(&Targets::default(), || 7)
-            .unwrap();
+        let generated = validate(Draft::default(), &Targets::default(), || 7).unwrap();
         std::fs::write(&path, generated.to_toml()).unwrap();
         for (flags, expected) in [(&[][..], false), (&["--drawn"], true)] {
             let arguments = [&["ordeal", "run", path.to_str().unwrap()], flags].concat();

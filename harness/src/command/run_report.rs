@@ -9,7 +9,7 @@ use crate::failure::Failure;
 use crate::finding::facts::Group;
 use crate::output::console::print_error_line;
 use crate::output::shell::shell_quote;
-use crate::plan::Plan;
+use crate::plan::{Plan, Variants};
 use crate::report::{self, HistoryView, NodeExit, NodeView, Report, RunView};
 use crate::store::{HistoryError, NodeLogs, RunDirectory, StoreError};
 use crate::verdict::Verdict;
@@ -38,17 +38,12 @@ pub(crate) fn publish(
     with_report(dir, evidence, verdict, |view| {
         // Compress first, because that may free the disk space that the reports need.
         dir.sparsify_node_data();
-        let episode_plan = verdict
-            .episode
-            .as_ref()
-            .and_then(|episode| evidence.plan.with_only_episode(episode.number));
-        let episode_stored = episode_plan.map_or(Ok(()), |plan| {
-            dir.write("episode.toml", plan.to_toml().as_bytes())
-        });
+        let episode_stored = store_episode(dir, &evidence.plan, verdict);
         let stored = store(dir, verdict, view).and(episode_stored);
         if stored.is_ok() && verdict.status().validity() == Validity::Valid && !keep_data {
             dir.remove_node_data()?;
         }
+
         // Print the verdict even if the files could not be written.
         if let Err(error) = print(view) {
             print_error_line(format_args!(
@@ -58,6 +53,16 @@ pub(crate) fn publish(
         }
         Ok(stored?)
     })?
+}
+
+/// Writes a plan with only the episode that `verdict` points to, if it points to one.
+fn store_episode(dir: &RunDirectory, plan: &Plan, verdict: &Verdict) -> Result<(), StoreError> {
+    if let Some(episode) = &verdict.episode
+        && let Some(alone) = Variants::of(plan).with_only_episode(episode.number)
+    {
+        dir.write("episode.toml", alone.to_toml().as_bytes())?;
+    }
+    Ok(())
 }
 
 /// Builds the report of a run and passes it to `render`.
@@ -76,16 +81,19 @@ pub(super) fn with_report<T>(
     if verdict.groups.is_empty() || verdict.groups.iter().any(Group::is_from_guesses) {
         verdict.groups = current_groups(&verdict, evidence)?;
     }
+
+    // The report calls the nodes by the names that the target uses.
     let verdict = &verdict.with_names(&mut names);
     let observations = names.apply(&evidence.cluster);
     let steps = names.apply(&evidence.steps);
     let clocks = names.apply(&evidence.clocks);
     let faults = FaultView::all(record).into_iter();
     let faults = Vec::from_iter(faults.map(|fault| fault.with_names(&names)));
-    let topology = evidence.plan.topology();
+    let topology = evidence.plan.cluster.topology();
     let nodes: Vec<NodeView> = Node::first(evidence.plan.processes())
         .map(|node| node_view(node, names.of(node), &topology, dir, record))
         .collect();
+
     let path = display_path(dir.path());
     let program = shell_quote(match record.rerun.program.as_str() {
         "" => "ordeal",
@@ -97,6 +105,7 @@ pub(super) fn with_report<T>(
     let flags: String = flags
         .map(|flag| format!(" {}", shell_quote(flag)))
         .collect();
+
     let until = report::last_instant(&faults, &evidence.cluster);
     let rename = |mut event: Event| {
         event.node = event.node.map(|name| names.rename(&name));
@@ -104,6 +113,7 @@ pub(super) fn with_report<T>(
     };
     let history = || Ok(evidence.history.events()?.map(|event| event.map(rename)));
     let clients = HistoryView::of::<HistoryError, _>(verdict, until, history)?;
+
     Ok(render(&Report::new(RunView {
         verdict,
         has_built_in_operations: evidence.plan.capabilities().has_built_in_operations,
@@ -142,6 +152,7 @@ pub(super) fn store(
     let mut verdict = verdict.clone();
     view.add_statements(&mut verdict);
     let json = serde_json::to_vec_pretty(&verdict).expect("a verdict is serializable");
+
     let files = [
         dir.write("verdict.json", &json),
         dir.write("junit.xml", report::junit(view).as_bytes()),

@@ -1,4 +1,4 @@
-//! Binds a plan to the place in which it runs.
+//! Prepares a run: selects its site and its fault backends, and creates its directory.
 
 use super::doctor::row_text;
 use super::{build, private_directories};
@@ -6,13 +6,14 @@ use crate::config::span::Span;
 use crate::evidence::Rerun;
 use crate::failure::Failure;
 use crate::output::console::print_error_line;
-use crate::plan::{BackendChoices, DiskSetting, Plan, ResolvedPlan, SandboxSetting};
+use crate::plan::{
+    BackendChoices, DiskSetting, MachineAdapter, Plan, ResolvedPlan, SandboxSetting,
+};
 use crate::run::{
     DeclarationError, DiskKind, ExternalSite, FirstViolation, Interrupt, Isolation, Limit,
     LocalSite, ProvidedSite, Provider, RunSetting, Site,
 };
 use crate::store::{PROCESSES_FILE, ProcessIdentity, RunDirectory, RunProcesses, StoreError};
-use crate::target::Target;
 use crate::target::Targets;
 use crate::time::clock::RunClock;
 use ordeal_nemesis::FaultClass;
@@ -25,11 +26,10 @@ use ordeal_nemesis::sandbox::{Sandbox, enter_with_cleanup};
 use std::path::Path;
 use std::sync::Arc;
 
-/// What a command decides about a run, besides its plan.
+/// The settings of a run that are not part of its plan.
 #[derive(Clone, Copy)]
 pub(super) struct RunOptions<'a> {
-    /// Whether the plan's faults may be replaced by ones that this machine supports. The functions
-    /// below then receive the target as `generated_for`.
+    /// Whether the plan's faults may be replaced by ones that this machine supports.
     pub(super) is_generated: bool,
     /// The directory that gets the run directory.
     pub(super) results: &'a Path,
@@ -59,6 +59,7 @@ pub(super) fn set_up(
         );
         return Err(Failure::usage(reason));
     }
+
     let mut processes = None;
     let mut backends = BackendChoices::default();
     let site: Box<dyn Site> = if let Some(provider) = provider {
@@ -74,21 +75,25 @@ pub(super) fn set_up(
         }
         // Processes outside the sandbox are not visible from inside it.
         let outer = ProcessIdentity::of(std::process::id());
+
         let generated_for = options.is_generated.then_some(&*parts.target);
+        let mut adapter = MachineAdapter::new(&mut plan, generated_for);
         let site;
-        (site, backends) = if lacks_namespaces(&mut plan, generated_for)? {
-            set_up_unprivileged(&mut plan, generated_for, cleanup)?
+        (site, backends) = if select_sandbox(&mut adapter)? == SandboxSetting::Unprivileged {
+            set_up_unprivileged(&mut adapter, cleanup)?
         } else {
-            set_up_namespaces(&mut plan, generated_for, cleanup)?
+            set_up_namespaces(&mut adapter, cleanup)?
         };
         processes = outer.map(|outer| RunProcesses::inside(outer, site.mark()));
         Box::new(site)
     };
+
     let build = build::identify(&plan, &parts, options.limit)?;
     let directory = create_directory(options.results, &mut plan, processes)?;
     let recovery_bound = plan.phases.recovery_bound;
     let resolved = ResolvedPlan { plan, backends };
     directory.write("plan.toml", resolved.to_toml().as_bytes())?;
+
     let setting = RunSetting {
         parts,
         declaration_error: DeclarationError::default(),
@@ -122,6 +127,7 @@ fn create_directory(
         plan.seed
     );
     let directory = RunDirectory::create(results, &name)?;
+
     if let Some(processes) = processes.transpose()? {
         // With this record, `ordeal clean` can find the run's processes if it is killed.
         let json = serde_json::to_vec(&processes).expect("process ids can be represented as JSON");
@@ -136,37 +142,40 @@ fn create_directory(
     Ok(directory)
 }
 
-/// Returns true if the run must do without namespaces. If that is the machine's decision, says so
-/// and adapts the plan.
-fn lacks_namespaces(plan: &mut Plan, generated_for: Option<&dyn Target>) -> Result<bool, Failure> {
-    // Naming a network backend asks for namespaces as clearly as `--sandbox` does.
-    if plan.backends.sandbox != SandboxSetting::Auto
-        || plan.backends.network != BackendPreference::Auto
-    {
-        return Ok(plan.backends.sandbox == SandboxSetting::Unprivileged);
+/// Returns the kind of sandbox for the run. If the plan leaves that open and the machine forbids
+/// namespaces, prints a note and adapts the plan.
+fn select_sandbox(adapter: &mut MachineAdapter<'_>) -> Result<SandboxSetting, Failure> {
+    let requested = &adapter.plan().backends;
+    if requested.sandbox != SandboxSetting::Auto {
+        return Ok(requested.sandbox);
     }
+    // A network backend needs namespaces, so naming one requests them.
+    if requested.network != BackendPreference::Auto {
+        return Ok(SandboxSetting::Namespaces);
+    }
+
     let failed = |error| Failure::harness(format!("cannot test for namespaces: {error}"));
     if namespace_obstacle().map_err(failed)?.is_none() {
-        return Ok(false);
+        return Ok(SandboxSetting::Namespaces);
     }
     print_error_line(
         "ordeal: namespaces are not allowed here, so this run uses `--sandbox unprivileged`, which \
          has fewer faults (see `ordeal doctor`)",
     );
-    plan.leave_namespaces(generated_for)?;
-    Ok(true)
+    adapter.leave_namespaces()?;
+    Ok(SandboxSetting::Unprivileged)
 }
 
 fn set_up_namespaces(
-    plan: &mut Plan,
-    generated_for: Option<&dyn Target>,
+    adapter: &mut MachineAdapter<'_>,
     cleanup: impl FnOnce(),
 ) -> Result<(LocalSite, BackendChoices), Failure> {
     let sandbox = enter_with_cleanup(cleanup).map_err(Failure::harness)?;
-    probe_event_holding(plan, generated_for, &sandbox)?;
-    let (network, disk) = select_backends(plan, generated_for, |plan| {
-        let needs_switch = plan
-            .possible_faults()
+    probe_event_holding(adapter, &sandbox)?;
+
+    let (network, disk) = select_backends(adapter, |plan| {
+        let faults = plan.possible_faults();
+        let needs_switch = faults
             .faults
             .iter()
             .any(|planned| planned.fault.needs_switch());
@@ -175,55 +184,51 @@ fn set_up_namespaces(
         } else {
             plan.backends.network
         };
-        let (mut network, mut rows) =
-            choose_network(&sandbox, preference, &plan.possible_faults().needs());
+        let (mut network, mut rows) = choose_network(&sandbox, preference, &faults.needs());
         if preference != plan.backends.network {
-            "iptables cannot hold or wait for packets".clone_into(&mut network.why);
+            network.why = "iptables cannot hold or wait for packets".to_owned();
         }
+
         let (disk, disk_rows) = select_disks(plan, &sandbox)?;
         rows.extend(disk_rows);
         Ok(((network, disk), rows))
     })?;
-    let (disks, disk_reason) = disk.unzip();
-    let isolation = Isolation::Namespaces(sandbox, network.backend);
-    let network = Some(network.to_string());
-    Ok((
-        LocalSite { isolation, disks },
-        BackendChoices {
-            network,
-            disk: disk_reason,
-        },
-    ))
+
+    let site = LocalSite {
+        isolation: Isolation::Namespaces(sandbox, network.backend),
+        disks: disk.as_ref().map(|disk| disk.kind),
+    };
+    let choices = BackendChoices {
+        network: Some(network.to_string()),
+        disk: disk.map(|disk| disk.reason),
+    };
+    Ok((site, choices))
 }
 
 /// Adapts the plan if a fault waits for a protocol event, and this machine has no FUSE.
-fn probe_event_holding(
-    plan: &mut Plan,
-    generated_for: Option<&dyn Target>,
-    sandbox: &Sandbox,
-) -> Result<(), Failure> {
-    if !plan.possible_faults().holds_events() {
+fn probe_event_holding(adapter: &mut MachineAdapter<'_>, sandbox: &Sandbox) -> Result<(), Failure> {
+    if !adapter.plan().possible_faults().holds_events() {
         return Ok(());
     }
     // The probe of a power loss mounts a FUSE file system.
     let rows = examine(sandbox, &[FaultClass::PowerLoss].into());
     if let Some(row) = rows.iter().find(|row| !row.is_available()) {
-        plan.hold_no_events(row.reason().unwrap_or_default(), generated_for)?;
+        adapter.hold_no_events(row.reason().unwrap_or_default())?;
     }
     Ok(())
 }
 
 fn set_up_unprivileged(
-    plan: &mut Plan,
-    generated_for: Option<&dyn Target>,
+    adapter: &mut MachineAdapter<'_>,
     cleanup: impl FnOnce(),
 ) -> Result<(LocalSite, BackendChoices), Failure> {
     let mark = enter_unprivileged(cleanup).map_err(Failure::harness)?;
-    let disks = select_backends(plan, generated_for, |plan| {
+    let disks = select_backends(adapter, |plan| {
         let needs = plan.possible_faults().needs();
         let disks = needs.disk_fault_kinds().first().map(|_| DiskKind::Seccomp);
         Ok((disks, examine_unprivileged(mark, Some(&needs))))
     })?;
+
     let choices = BackendChoices {
         network: Some("relay: needs no namespaces".to_owned()),
         disk: disks.map(|_| "seccomp: needs no namespaces".to_owned()),
@@ -232,24 +237,20 @@ fn set_up_unprivileged(
     Ok((LocalSite { isolation, disks }, choices))
 }
 
-/// Returns the backends that `probe` selects for `plan`, once all its probes pass. If the faults
-/// were `generated_for` a target and one of their classes is unavailable, generates new ones
-/// without that class.
+/// Returns the backends that `probe` selects for the plan, once all the rows that it returns have
+/// passed. After a failed one, tries again with faults that do not need its class.
 fn select_backends<T>(
-    plan: &mut Plan,
-    generated_for: Option<&dyn Target>,
+    adapter: &mut MachineAdapter<'_>,
     probe: impl Fn(&Plan) -> Result<(T, Vec<Row>), Failure>,
 ) -> Result<T, Failure> {
     loop {
-        let (backends, rows) = probe(plan)?;
+        let (backends, rows) = probe(adapter.plan())?;
         let missing: Vec<&Row> = rows.iter().filter(|row| !row.is_available()).collect();
         if missing.is_empty() {
             return Ok(backends);
         }
-        let has_new_faults = match generated_for {
-            Some(target) => plan.exclude_unavailable(&missing, target)?,
-            None => false,
-        };
+
+        let has_new_faults = adapter.exclude_unavailable(&missing)?;
         if !has_new_faults {
             let missing: Vec<String> = missing.into_iter().map(row_text).collect();
             return Err(Failure::usage(format!(
@@ -261,7 +262,10 @@ fn select_backends<T>(
 }
 
 /// A disk backend, and the reason for choosing it.
-type DiskChoice = (DiskKind, String);
+struct DiskChoice {
+    kind: DiskKind,
+    reason: String,
+}
 
 /// Selects the simulated disk if it is available, for a plan that also works without it.
 fn optional_disk(plan: &Plan, sandbox: &Sandbox) -> Option<DiskChoice> {
@@ -275,7 +279,10 @@ fn optional_disk(plan: &Plan, sandbox: &Sandbox) -> Option<DiskChoice> {
 
     let rows = examine(sandbox, &[FaultClass::PowerLoss].into());
     let is_available = rows.iter().all(Row::is_available);
-    is_available.then(|| (DiskKind::Fuse, reason.to_owned()))
+    is_available.then(|| DiskChoice {
+        kind: DiskKind::Fuse,
+        reason: reason.to_owned(),
+    })
 }
 
 /// Selects the disk backend. Also returns the results of its probes.
@@ -283,16 +290,20 @@ fn select_disks(plan: &Plan, sandbox: &Sandbox) -> Result<(Option<DiskChoice>, V
     match plan.backends.disk {
         DiskSetting::Backend(preference) => {
             let (choice, rows) = choose_disks(sandbox, preference, &plan.possible_faults().needs());
-            let choice = choice.map(|choice| (DiskKind::from(choice.backend), choice.to_string()));
+            let choice = choice.map(|choice| DiskChoice {
+                kind: choice.backend.into(),
+                reason: choice.to_string(),
+            });
             Ok((choice.or_else(|| optional_disk(plan, sandbox)), rows))
         }
         DiskSetting::Real(real) => {
             let unavailable = |error| Failure::usage(format!("cannot use --disk {real}: {error}"));
             real.check(sandbox).map_err(unavailable)?;
-            Ok((
-                Some((DiskKind::Real(real), format!("{real}: as requested"))),
-                Vec::new(),
-            ))
+            let choice = DiskChoice {
+                kind: DiskKind::Real(real),
+                reason: format!("{real}: as requested"),
+            };
+            Ok((Some(choice), Vec::new()))
         }
     }
 }

@@ -27,6 +27,7 @@ pub(super) fn history_in(path: &Path) -> Result<PathBuf, Failure> {
     if !path.is_dir() {
         return Ok(path.to_owned());
     }
+
     let directories = run_candidates(path);
     let names = || {
         HISTORIES
@@ -39,6 +40,7 @@ pub(super) fn history_in(path: &Path) -> Result<PathBuf, Failure> {
     };
     let found = directories.iter().find_map(find_history);
     let found = found.or_else(|| dated_directories(path).iter().find_map(find_history));
+
     if let Some(name) = found.as_ref().and_then(|file| file.strip_prefix(path).ok()) {
         confined::inside(path, name)?;
     }
@@ -103,24 +105,18 @@ pub(super) fn open_history(path: &Path, format: Option<Format>) -> Result<EventR
 
 /// Returns the error for a file in an unknown format, with a preview of its contents.
 pub(super) fn unknown_format(path: &Path) -> Failure {
-    let mut bytes = Vec::new();
-    // A pipe cannot be read a second time, and opening it would wait for another writer.
-    let file = if path.is_file() {
-        File::open(path).ok()
-    } else {
-        None
-    };
-    let read = file.and_then(|file| file.take(PREVIEW_BYTES).read_to_end(&mut bytes).ok());
-    let text = String::from_utf8_lossy(&bytes);
+    let preview = read_preview(path);
+    let text = String::from_utf8_lossy(preview.as_deref().unwrap_or_default());
     let shown: String = text
         .trim_start_matches('\u{feff}')
         .trim()
         .chars()
         .take(PREVIEW_CHARS)
         .collect();
-    let problem = match read {
+
+    let problem = match &preview {
         None => "the input is empty or unrecognized".to_owned(),
-        Some(bytes) if shown.is_empty() && (bytes as u64) < PREVIEW_BYTES => {
+        Some(bytes) if shown.is_empty() && (bytes.len() as u64) < PREVIEW_BYTES => {
             let path = printable::path(path);
             let message = format!("{path}: nothing to check: the file is empty");
             return Failure::new(Exit::Undecided, message);
@@ -133,6 +129,18 @@ pub(super) fn unknown_format(path: &Path) -> Failure {
              console"
     );
     Failure::in_file(path, message)
+}
+
+/// Reads the first bytes of `path`, if it is a readable regular file.
+fn read_preview(path: &Path) -> Option<Vec<u8>> {
+    // A pipe cannot be read a second time, and opening it would wait for another writer.
+    if !path.is_file() {
+        return None;
+    }
+    let mut bytes = Vec::new();
+    let file = File::open(path).ok()?;
+    file.take(PREVIEW_BYTES).read_to_end(&mut bytes).ok()?;
+    Some(bytes)
 }
 
 /// Returns the format of the file at `path` if it starts with an event in another tool's format,

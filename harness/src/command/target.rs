@@ -11,7 +11,7 @@ use crate::config::names;
 use crate::failure::Failure;
 use crate::output::console::{exit_after_printing, print, print_error_line};
 use crate::output::shell::shell_quote;
-use crate::plan::{Draft, Plan};
+use crate::plan::{Draft, Plan, read_named_files, validate};
 use crate::run::{InspectionResult, RunError, inspect, schedule_declared};
 use crate::store::TemporaryDirectory;
 use crate::target::Targets;
@@ -84,9 +84,11 @@ fn client_command(language: Language) -> &'static str {
 fn create(directory: &Path, files: &[(&str, String)], import: &Import) -> io::Result<()> {
     let is_missing = |path: &&Path| !path.as_os_str().is_empty() && !path.exists();
     let missing: Vec<&Path> = directory.ancestors().take_while(is_missing).collect();
+
+    // The cleanup ignores errors, because the first one is reported.
     let remove_missing = || {
         for created in &missing {
-            drop(fs::remove_dir(created));
+            let _ = fs::remove_dir(created);
         }
     };
     // A path such as `absent/..` leads to an existing directory only once it is created.
@@ -94,7 +96,11 @@ fn create(directory: &Path, files: &[(&str, String)], import: &Import) -> io::Re
         None => Ok(()),
         Some(_) => Err(io::Error::other(NOT_EMPTY)),
     });
-    created.inspect_err(|_| remove_missing())?;
+    if let Err(error) = created {
+        remove_missing();
+        return Err(error);
+    }
+
     let write = || {
         for (file, text) in files {
             fs::write(directory.join(file), text)?;
@@ -103,14 +109,16 @@ fn create(directory: &Path, files: &[(&str, String)], import: &Import) -> io::Re
         }
         conversion::write_mounts(import, directory)
     };
-    write().inspect_err(|_| {
+    let written = write();
+    if written.is_err() {
         let names = files.iter().map(|(name, _)| *name);
         for name in names.chain(import.files.keys().map(String::as_str)) {
-            drop(fs::remove_file(directory.join(name)));
+            let _ = fs::remove_file(directory.join(name));
         }
-        drop(fs::remove_dir(directory.join("mounts")));
+        let _ = fs::remove_dir(directory.join("mounts"));
         remove_missing();
-    })
+    }
+    written
 }
 
 /// Creates a new target. Returns the message for the user.
@@ -119,18 +127,18 @@ fn new(args: &NewArgs) -> Result<String, Failure> {
         Failure::usage(format!("cannot write to {}: {error}", args.dir.display()))
     };
     // This precedes the conversion, which may pull images.
-    if args
-        .dir
-        .read_dir()
-        .is_ok_and(|mut entries| entries.next().is_some())
+    if let Ok(mut entries) = args.dir.read_dir()
+        && entries.next().is_some()
     {
         return Err(unwritable(io::Error::other(NOT_EMPTY)));
     }
+
     let dir = args.dir.canonicalize().unwrap_or_else(|_| args.dir.clone());
     let name = dir.file_name().unwrap_or_default().to_string_lossy();
     let is_plain = |c: &char| c.is_ascii_alphanumeric() || "-_.".contains(*c);
     let name: String = name.chars().filter(is_plain).collect();
     let name = if name.is_empty() { "my-system" } else { &name };
+
     let mut files: Vec<(&str, String)> = match &args.like {
         Some(like) => {
             let files = built_in_files(like).into_iter();
@@ -149,21 +157,23 @@ fn new(args: &NewArgs) -> Result<String, Failure> {
         let (module_name, source) = PYTHON_MODULE;
         files.push((module_name, source.to_owned()));
     }
+
     create(&args.dir, &files, &import).map_err(unwritable)?;
     Ok(next_steps(args, &files, &import))
 }
 
-/// Describes the new target, and the commands with which to go on.
+/// Describes the new target, and the next commands to run.
 fn next_steps(args: &NewArgs, files: &[(&str, String)], import: &Import) -> String {
     let report = conversion::report(import);
     let has_client = !import.has_test_commands;
-    // A name without a slash would be taken for a built-in target, and a leading dash for a flag.
+    // A name without a slash would be read as a built-in target, and a leading dash as a flag.
     let path = if names::is_path(&args.dir.to_string_lossy()) {
         args.dir.clone()
     } else {
         Path::new(".").join(&args.dir)
     };
     let target = shell_quote(&path.to_string_lossy());
+
     let build = files.iter().find_map(|(_, text)| build_command(text));
     let build = build.map_or_else(String::new, |build| format!("  (cd {target} && {build})\n"));
     let files: Vec<&str> = files.iter().map(|(name, _)| *name).collect();
@@ -173,6 +183,7 @@ fn next_steps(args: &NewArgs, files: &[(&str, String)], import: &Import) -> Stri
         has_starter_client.then(|| format!("  adapt {} to your system's protocol\n", files[1]));
     let check = has_client.then(|| format!("  ordeal target check {target}\n"));
     let steps = [adapt.unwrap_or_default(), build, check.unwrap_or_default()].concat();
+
     let files = files.join(", ");
     format!(
         "{report}Created {files} in {}. Next:\n{steps}  ordeal run --target {target}\n",
@@ -188,7 +199,7 @@ fn plan_of_check(args: &TargetCheckArgs, targets: &Targets) -> Result<Plan, Fail
         options: (!args.options.is_empty()).then(|| args.options.iter().cloned().collect()),
         ..Draft::default()
     };
-    draft.read_files()?;
+    read_named_files(&mut draft)?;
     let description = draft.system.clone().or_else(|| built_in(&args.target));
     if description
         .as_ref()
@@ -199,16 +210,18 @@ fn plan_of_check(args: &TargetCheckArgs, targets: &Targets) -> Result<Plan, Fail
             args.target
         )));
     }
+
     let options = draft.options.clone().unwrap_or_default();
     let min_nodes = description.map_or(1, |system| system.check_nodes(&options));
     draft.nodes = Some(args.nodes.unwrap_or(min_nodes));
+
     let fixed_seed = || 1;
     let default_run = Draft {
         nemesis: None,
         ..draft.clone()
-    }
-    .validate(targets, fixed_seed);
-    let mut plan = draft.validate(targets, fixed_seed)?;
+    };
+    let default_run = validate(default_run, targets, fixed_seed);
+    let mut plan = validate(draft, targets, fixed_seed)?;
     plan.backends.prefers_fuse = default_run.is_ok_and(|run| run.uses_fuse());
     if plan.capabilities().declares_admin_commands {
         schedule_declared(&mut plan);
@@ -227,6 +240,7 @@ fn check(args: &TargetCheckArgs, targets: &Targets) -> Result<Exit, Failure> {
     let temporary_path = temporary.as_ref().map(TemporaryDirectory::path);
     let results = temporary_path.or(args.results.as_deref());
     let results = results.expect("the results directory is either temporary or given");
+
     // This runs after all processes have exited, for any reason, so none can still write there.
     let remove = || temporary.iter().for_each(TemporaryDirectory::remove);
     let options = RunOptions {
@@ -237,6 +251,7 @@ fn check(args: &TargetCheckArgs, targets: &Targets) -> Result<Exit, Failure> {
     };
     let (plan, setting) = set_up(plan, options, targets, None, remove)?;
     let runtime = tokio::runtime::Runtime::new().map_err(runtime_failure)?;
+
     let (mut tests, mut failures) = (0_usize, 0_usize);
     let mut print_result = |inspection: InspectionResult| {
         tests += 1;
@@ -248,11 +263,11 @@ fn check(args: &TargetCheckArgs, targets: &Targets) -> Result<Exit, Failure> {
     let nodes = plan.plan.cluster.nodes;
     let inspected = runtime.block_on(inspect(plan, &setting, &mut print_result));
     if let (Err(error), Some(_)) = (&inspected, &temporary) {
-        let logs = relevant_logs(error, nodes);
-        let tails = logs
-            .iter()
-            .filter_map(|log| log_tail(setting.directory.path(), log));
-        tails.for_each(print_error_line);
+        for log in relevant_logs(error, nodes) {
+            if let Some(tail) = log_tail(setting.directory.path(), &log) {
+                print_error_line(tail);
+            }
+        }
     }
 
     let has_failed = match &inspected {

@@ -74,16 +74,16 @@ impl FaultView {
         run.faults.iter().map(view).collect()
     }
 
-    /// Joins each of `faults` with the later ones that repeat it before it has ended, since a node
-    /// that is isolated twice over is cut off without a break.
+    /// Joins each of `faults` with the later ones that repeat it before it has ended. For example,
+    /// two overlapping isolations of a node are one continuous isolation.
     pub(crate) fn joined(faults: &[Self]) -> Vec<Self> {
         let mut sorted = Vec::from_iter(faults.iter().filter(|fault| fault.installed.is_some()));
         sorted.sort_by_key(|fault| fault.installed);
+
         let mut joined: Vec<FaultView> = Vec::new();
         for fault in sorted {
             let is_continued = |earlier: &&mut FaultView| {
-                let is_alike =
-                    (&earlier.notation, &earlier.nodes) == (&fault.notation, &fault.nodes);
+                let is_alike = earlier.notation == fault.notation && earlier.nodes == fault.nodes;
                 earlier.healed > fault.installed && is_alike && earlier.status == fault.status
             };
             match joined.iter_mut().rfind(is_continued) {
@@ -105,6 +105,7 @@ impl FaultView {
             FaultEffect::Indeterminate(why) => (FaultStatus::Indeterminate, why.clone()),
             FaultEffect::Skipped(why) => (FaultStatus::Skipped, why.clone()),
         };
+
         let restarted = match record.effect.proof() {
             // These faults restart all their nodes. The proof omits one that crashed again.
             Some(
@@ -123,21 +124,18 @@ impl FaultView {
             Some(Confirmation::Damaged { .. }) => record.nodes.clone(),
             _ => Vec::new(),
         };
+
+        let to_names = |nodes: Vec<Node>| nodes.iter().map(ToString::to_string).collect();
+        let planned_ns = planned.at_ms.saturating_mul(1_000_000);
         FaultView {
             id: planned.id,
-            lost_data: lost_data.iter().map(ToString::to_string).collect(),
+            lost_data: to_names(lost_data),
             lost_files: lost_files(record, losses),
             what: record.fault_as_injected(),
             notation: record.fault_as_injected().to_string(),
-            restarted: restarted.iter().map(ToString::to_string).collect(),
-            nodes: affected_nodes(record)
-                .iter()
-                .map(ToString::to_string)
-                .collect(),
-            planned: Time(
-                main.0
-                    .saturating_add(planned.at_ms.saturating_mul(1_000_000)),
-            ),
+            restarted: to_names(restarted),
+            nodes: to_names(affected_nodes(record)),
+            planned: Time(main.0.saturating_add(planned_ns)),
             installed: record.window_ns.map(|(from, _)| Time(from)),
             healed: match record.window_ns {
                 Some((_, to)) if record.healed => Some(Time(to)),
@@ -180,11 +178,14 @@ impl FaultView {
 /// Returns the files in which a fault destroyed data.
 fn lost_files(record: &FaultReport, losses: &[LostFiles]) -> BTreeSet<String> {
     if let Some(Confirmation::Damaged { nodes }) = record.effect.proof() {
-        return (nodes.iter().flat_map(|it| it.damaged.files.clone())).collect();
+        return nodes
+            .iter()
+            .flat_map(|node| node.damaged.files.clone())
+            .collect();
     }
 
-    let own = losses.iter().filter(|it| it.fault == record.planned.id);
-    own.flat_map(|it| it.files.clone()).collect()
+    let own = losses.iter().filter(|loss| loss.fault == record.planned.id);
+    own.flat_map(|loss| loss.files.clone()).collect()
 }
 
 /// Returns the nodes that a fault affected. For a partition, these are the nodes on its smaller
@@ -203,6 +204,7 @@ fn affected_nodes(record: &FaultReport) -> Vec<Node> {
         ActionSpec::Packets(packets) => return packet_targets(record, packets),
         _ => return record.nodes.clone(),
     };
+
     match shape {
         Shape::Isolate(node) => vec![*node],
         Shape::IsolateLeader => match record.effect.proof() {

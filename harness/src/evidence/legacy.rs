@@ -3,7 +3,7 @@
 //! The result is sufficient for a report, but not for repeating the progress and coverage checks.
 
 use super::{Milestones, RunRecord};
-use crate::plan::{BackendChoices, Plan};
+use crate::plan::{Plan, read_backend_choices};
 use crate::store::{HistoryError, HistoryFile, RunDirectory};
 use crate::verdict::Verdict;
 use ordeal_checker::history::{Event, Time};
@@ -23,15 +23,20 @@ pub(super) fn record(
     let unknown_length = u64::MAX;
     let history = HistoryFile::of(&RunDirectory::existing(run.to_owned()), unknown_length);
     let span = span(history.events()?)?;
+
     let ms_to_ns = |ms: u64| ms.saturating_mul(1_000_000);
     let timing = &verdict.timing;
     let healed = Time(span.main.0.saturating_add(ms_to_ns(timing.main_ms)));
     let heals = faults.iter().filter_map(|record| record.window_ns);
+
     let mut facts = vec![("ordeal".to_owned(), verdict.ordeal.clone())];
-    let backends = BackendChoices::stored(&run.join("plan.toml")).unwrap_or_default();
+    let backends = read_backend_choices(&run.join("plan.toml")).unwrap_or_default();
     for (name, used) in [("network", backends.network), ("disks", backends.disk)] {
-        facts.extend(used.map(|used| (name.to_owned(), used)));
+        if let Some(used) = used {
+            facts.push((name.to_owned(), used));
+        }
     }
+
     Ok(RunRecord {
         events: span.events,
         phases: Milestones {
@@ -86,6 +91,7 @@ fn records(planned: &[ScheduledFault], events: &[FaultUpdate]) -> Vec<FaultRepor
         let matching = events.iter().filter(|event| event.fault == planned.id);
         let matching: Vec<&FaultUpdate> = matching.collect();
         let last = *matching.last()?;
+
         let first_time_of = |phases: &[FaultPhase]| {
             let mut matching = matching.iter().filter(|event| phases.contains(&event.what));
             matching.next().map(|event| event.time_ns)
@@ -93,6 +99,7 @@ fn records(planned: &[ScheduledFault], events: &[FaultUpdate]) -> Vec<FaultRepor
         let start =
             first_time_of(&[FaultPhase::Injecting]).or(first_time_of(&[FaultPhase::Installed]));
         let end = first_time_of(&[FaultPhase::Healing]).unwrap_or(last.time_ns);
+
         let message = || last.message.clone();
         Some(FaultReport {
             planned: planned.clone(),

@@ -84,7 +84,11 @@ impl FaultLine {
 
     /// Returns the fault and the time of each of `updates`.
     pub(crate) fn times(updates: &[FaultUpdate]) -> Vec<(u32, Time)> {
-        Vec::from_iter(updates.iter().map(|it| (it.fault, Time(it.time_ns))))
+        Vec::from_iter(
+            updates
+                .iter()
+                .map(|update| (update.fault, Time(update.time_ns))),
+        )
     }
 }
 

@@ -53,7 +53,7 @@ pub(crate) struct MachineLoad {
     late: Vec<TimerDelay>,
     /// The CPU times of the run's threads. Each sample covers the time since the previous one.
     accounts: Vec<CpuSample>,
-    /// The time for which the run was paused at a violation. It is no sign of overload.
+    /// The time for which the run was paused at a violation. It does not count as overload.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pause: Option<TimerDelay>,
 }
@@ -131,6 +131,7 @@ impl MachineLoad {
                 period_ms: millis(time),
             });
         }
+
         let all = self.cpu_time_within(from, to);
         (all.waited > all.ran * WAITS_PER_RUN_MAX).then(|| Overload::CpuWait {
             ran_ms: millis(all.ran),
@@ -138,8 +139,8 @@ impl MachineLoad {
         })
     }
 
-    /// Returns the evidence that the machine was too busy for the clock for deadlines to follow,
-    /// so that the cluster had less than half of the time that this clock counted.
+    /// Returns the evidence of an overload for which the clock for deadlines could not compensate:
+    /// it never runs slower than [`SHARE_MIN`], and the cluster had less than half of its time.
     pub(crate) fn starvation(&self, from: Time, to: Time) -> Option<Overload> {
         let is_starved = 2 * self.discounted(from, to, 0.0) < self.worked(from, to);
         self.overload(from, to).filter(|_| is_starved)
@@ -150,6 +151,8 @@ impl MachineLoad {
         self.discounted(from, to, SHARE_MIN)
     }
 
+    /// Returns the time from `from` to `to`, without timer delays, and weighted by the share of CPU
+    /// time that the threads got. A share counts as at least `share_min`.
     fn discounted(&self, from: Time, to: Time, share_min: f64) -> Duration {
         let mut worked = Duration::ZERO;
         let mut counted_until = from;
@@ -162,7 +165,7 @@ impl MachineLoad {
                 counted_until = end;
             }
         }
-        // The latest sample stands in for the one that is still being taken.
+        // The time since the latest sample is assumed to have that sample's share.
         worked + self.without_delays(counted_until, to).mul_f64(share)
     }
 
@@ -197,6 +200,7 @@ impl MachineLoad {
             self.late_within(from, to),
             time.as_secs_f64() * LATE_SHARE_MAX,
         );
+
         let all = self.cpu_time_within(from, to);
         let limit = all.ran.as_secs_f64() * f64::from(WAITS_PER_RUN_MAX);
         late.max(share(all.waited, limit))

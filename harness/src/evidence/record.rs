@@ -208,7 +208,7 @@ impl NodeDeath {
 pub(crate) enum Transition {
     /// It may have been removed.
     Leaving,
-    /// It was asked to leave, but is still a member.
+    /// Its removal was requested, but it is still a member.
     Kept,
     /// It was added, and has not responded since.
     Joining,
@@ -230,7 +230,7 @@ pub(crate) struct NodeStatus {
     /// The last lines of the node's log, without stack traces.
     #[serde(default)]
     pub(crate) log_tail: String,
-    /// Whether the node's process had exited by itself. Older runs did not record it.
+    /// Whether the node's process had exited unexpectedly. Older runs did not record it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) has_exited: Option<bool>,
     /// The panic message, if the node exited with one.
@@ -271,7 +271,7 @@ impl RunRecord {
         self.machine_load.starvation(start, end)
     }
 
-    /// Does the same for the stored runs of releases whose wait followed real time.
+    /// Returns the overload during the recovery of a run by a release that waited in real time.
     fn overload_in_unextended_recovery(&self, bound: Duration) -> Option<Overload> {
         let (load, phases) = (&self.machine_load, &self.phases);
         let Some(start) = self.extended_probe_start else {

@@ -1,39 +1,36 @@
 //! The draft of a plan: the settings from flags and plan files, before they are validated.
 
-use super::PlanError;
-use super::count::count;
-use super::pace::Measurable;
-use super::sandbox::SandboxSetting;
+use super::backends::SandboxSetting;
+use super::clients::{Measurable, NO_WORKLOAD};
+use super::faults::{FaultSource, Pacing};
+use super::injection::{ExcludedFaults, SpanRange};
 use super::scenario::ScenarioDraft;
-use super::schedule::ExcludedFaults;
-use super::timing::SpanRange;
+use super::themes::{THEMES, built_in_themes};
 use crate::config::alias::{Alias, HiddenKeys, Spellings};
 use crate::config::capacity::Capacity;
-use crate::config::file_kind::FileKind;
 use crate::config::guarantees::Guarantees;
 use crate::config::level::{LevelParser, RequestedLevels};
 use crate::config::span::Span;
-use crate::config::toml_file;
 use crate::custom::Definition;
 use crate::maelstrom;
-use crate::output::printable;
-use crate::target::system::Description;
+use crate::target::system::{Description, External};
 use clap::Args;
 use clap::builder::{PossibleValuesParser, StringValueParser, TypedValueParser};
 use ordeal_nemesis::disk::Directories;
-use ordeal_nemesis::internal::ScheduledFault;
-use ordeal_nemesis::internal::{Demand, Episode, Theme};
+use ordeal_nemesis::internal::{ClusterModel, Demand, Episode, ScheduledFault, Theme, Topology};
 use ordeal_nemesis::network::TcpBackoff;
+use ordeal_nemesis::planner::Nemesis;
+use ordeal_nemesis::planner::internal::declared_names;
 use ordeal_workloads::Mix;
 use ordeal_workloads::mix::KeyLifetimes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde_json::{Map, Value};
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{self, Read};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
-/// The size limit of a plan file. It fits a day of faults at one per second.
-const PLAN_BYTES_MAX: u64 = 16 << 20;
+/// The built-in theme whose rounds are generated during the run.
+const GENERATED_THEME: &str = "terms";
 
 pub(super) const LONG_TIMEOUT_CLIENTS: Alias = Alias::new("patient", "long_timeout_clients");
 pub(super) const FULL_READ: Alias = Alias::new("whole_read_timeout", "full_read_timeout");
@@ -260,6 +257,205 @@ pub(crate) struct Draft {
     pub(crate) has_outdated_guarantees: bool,
 }
 
+impl Draft {
+    // Changing a draft.
+
+    /// Returns this draft with its unset fields taken from `other`.
+    #[must_use]
+    pub(crate) fn or(mut self, mut other: Draft) -> Draft {
+        // A stored plan recorded its guarantees for one system and workload.
+        let is_changed = self.target.is_some() || self.options.is_some() || self.workload.is_some();
+        let is_stored = other.format.is_some();
+        let has_outdated_guarantees = is_changed && is_stored && other.guarantees.is_some();
+        if has_outdated_guarantees {
+            other.guarantees = None;
+        }
+        self.clear_dependent_keys(&mut other);
+
+        // Options are merged one by one, unless those of `other` belong to another target.
+        let is_same_target = self.target.is_none() || self.target == other.target;
+        if is_same_target && let Some(options) = &mut self.options {
+            for (name, value) in other.options.take().unwrap_or_default() {
+                options.entry(name).or_insert(value);
+            }
+        }
+
+        // The merge goes through JSON, which would lose the line numbers of steps and the spellings
+        // of keys, so those are carried over separately.
+        let scenario = self.scenario.take().or(other.scenario.take());
+        let system = self.system.take().or(other.system.take());
+        let mut overrides = self.to_json();
+        overrides.retain(|_, value| !value.is_null());
+
+        let mut spellings = Spellings::default();
+        for alias in HIDDEN_KEYS.aliases {
+            // The serialized table has the old names.
+            let is_overridden = overrides.contains_key(alias.old);
+            let source = if is_overridden { &self } else { &other };
+            spellings.insert(source.spellings.name(*alias));
+        }
+
+        let mut merged = other.to_json();
+        merged.extend(overrides);
+        let merged = serde_json::from_value(Value::Object(merged));
+        Draft {
+            scenario,
+            system,
+            spellings,
+            has_outdated_guarantees,
+            ..merged.expect("the keys of two drafts form a valid draft")
+        }
+    }
+
+    /// Clears the keys of `other` that depend on a key that this draft overrides.
+    fn clear_dependent_keys(&self, other: &mut Draft) {
+        if self.target.is_some() {
+            other.system = None;
+        }
+        if self.workload.is_some() {
+            other.mix = None;
+            other.custom = None;
+        }
+        if self.concurrency.is_some() {
+            other.long_timeout_clients = None;
+            other.readers = None;
+        }
+        if let Some(measure) = &mut other.measure {
+            let unset = self.unset_pace();
+            measure.retain(|setting| unset.contains(setting));
+        }
+    }
+
+    fn to_json(&self) -> Map<String, Value> {
+        match serde_json::to_value(self) {
+            Ok(Value::Object(table)) => table,
+            other => unreachable!("a draft serializes to a JSON object, got {other:?}"),
+        }
+    }
+
+    /// Sets `long_timeout_clients` from its old flag, `--patient`, and records that spelling so
+    /// that error messages use it.
+    pub(crate) fn set_from_old_flag(&mut self, long_timeout_clients: u32) {
+        self.long_timeout_clients = Some(long_timeout_clients);
+        self.spellings.insert(LONG_TIMEOUT_CLIENTS.old);
+    }
+
+    /// Gives generated rounds about half of the run, unless these flags or the plan `file` choose
+    /// the faults. The other themes find little more when a search repeats them.
+    pub(crate) fn favor_generated_rounds(&mut self, file: &Draft) {
+        let own = self.theme.as_ref().or(file.theme.as_ref());
+        let mut themes = own.cloned().unwrap_or_default();
+        let is_generated = |theme: &Theme| theme.name == GENERATED_THEME;
+        let is_replaced = themes.iter().any(is_generated);
+        if is_replaced || !self.has_default_faults() || !file.has_default_faults() {
+            return;
+        }
+
+        let built_in = built_in_themes().into_iter().find(is_generated);
+        themes.extend(built_in.map(Theme::extended));
+        self.theme = Some(themes);
+    }
+
+    // The faults that the plan will have.
+
+    /// Returns true if the draft has a schedule, a scenario or episodes.
+    pub(super) fn lists_faults(&self) -> bool {
+        self.fault.is_some() || self.scenario.is_some() || self.episode.is_some()
+    }
+
+    /// Returns true if the draft leaves the choice of its faults to the default themes.
+    pub(super) fn has_default_faults(&self) -> bool {
+        let nemesis = self.nemesis.as_deref();
+        let is_mixed = nemesis.is_none_or(|name| name == Nemesis::Mixed.name());
+        let has_custom_timing = self.fault_duration.is_some() || self.fault_interval.is_some();
+        is_mixed && !has_custom_timing && !self.lists_faults()
+    }
+
+    /// Returns true if the plan will consist of episodes.
+    pub(super) fn has_episodes(&self, model: &ClusterModel) -> bool {
+        if self.lists_faults() {
+            return self.episode.as_ref().is_some_and(|list| !list.is_empty());
+        }
+
+        // Without fault commands, an external cluster gets only its own faults by default.
+        let mut external = self.system.iter().flat_map(|system| &system.external);
+        if self.has_default_faults() && external.all(External::has_commands) {
+            return true;
+        }
+
+        let own = self.theme.iter().flatten().map(|theme| theme.name.as_str());
+        let themes = Vec::from_iter(own.chain(THEMES.iter().map(|(name, _)| *name)));
+        let is_theme = |name| themes.contains(&name) && !declared_names(model).contains(&name);
+        let names = self.nemesis.iter().flat_map(|list| list.split(','));
+        names.map(str::trim).any(is_theme)
+    }
+
+    pub(super) fn fault_source(&self) -> FaultSource {
+        match self.scenario {
+            Some(_) => FaultSource::Script,
+            None => FaultSource::Nemesis,
+        }
+    }
+
+    pub(super) fn pacing(&self, model: &ClusterModel) -> Pacing {
+        if self.scenario.is_some() {
+            Pacing::Steps
+        } else if self.has_episodes(model) {
+            Pacing::Rounds
+        } else {
+            Pacing::Clock
+        }
+    }
+
+    // The other settings.
+
+    /// Returns the model of the draft's cluster if it has `nodes` nodes.
+    pub(super) fn model(&self, nodes: u16) -> ClusterModel {
+        match &self.system {
+            Some(system) => system.model(nodes),
+            None => ClusterModel::new(Topology::uniform(nodes)),
+        }
+    }
+
+    pub(super) fn has_workload(&self) -> bool {
+        self.workload.as_deref() != Some(NO_WORKLOAD)
+    }
+
+    /// Returns true if the target's own test commands replace the workload.
+    pub(super) fn has_test_commands(&self) -> bool {
+        self.system
+            .as_ref()
+            .is_some_and(|system| system.test_commands)
+    }
+
+    /// Returns true if the draft is a stored plan, which must repeat the requests of its run.
+    pub(super) fn has_stored_workload(&self) -> bool {
+        self.format.is_some() && self.workload.is_some()
+    }
+
+    /// Returns the warm-up. By default, a crash of the first start does not wait for one.
+    pub(super) fn warm_up(&self) -> Span {
+        let crashes_first_start = self.crash_first_start == Some(true);
+        let default_s = if crashes_first_start { 0 } else { 1 };
+        self.warm_up.unwrap_or(Span::from_secs(default_s))
+    }
+
+    /// Returns the settings of the clients' pace for which the draft has no value.
+    pub(super) fn unset_pace(&self) -> BTreeSet<Measurable> {
+        let any_count = self
+            .concurrency
+            .or(self.long_timeout_clients)
+            .or(self.readers);
+        let is_unset = |setting: &Measurable| match setting {
+            Measurable::OpTimeout => self.op_timeout.is_none(),
+            Measurable::FullReadTimeout => self.full_read_timeout.is_none(),
+            Measurable::Rate => self.rate.is_none(),
+            Measurable::Clients => any_count.is_none(),
+        };
+        Measurable::ALL.into_iter().filter(is_unset).collect()
+    }
+}
+
 // `remote = "Self"` turns the derived code into inherent functions. These two implementations call
 // those, so they do not recurse.
 impl Serialize for Draft {
@@ -284,88 +480,74 @@ where
     PossibleValuesParser::new(names).try_map(|name| serde_json::from_value(name.into()))
 }
 
-/// Reads a plan file. If its `target` is a path, that is relative to the file's directory.
-///
-/// # Errors
-/// If the file is unreadable or is not a plan.
-pub(crate) fn read(path: &Path) -> Result<Draft, PlanError> {
-    let directory = path.parent().unwrap_or(path);
-    if !path.exists() && directory.join("target.toml").is_file() {
-        return Err(PlanError::Invalid(format!(
-            "{0} is a target directory, not a plan; use `ordeal run --target {0}`",
-            directory.display()
-        )));
+/// Parses a number of nodes, clients or requests. The error explains the notations that Jepsen
+/// accepts in its place.
+fn count(text: &str) -> Result<u32, String> {
+    if let Ok(count) = text.parse() {
+        return Ok(count);
     }
-    let explain =
-        |error: PlanError| error.or_misplaced(path, &[FileKind::Plan, FileKind::Scenario]);
-    let text = read_text(path).map_err(explain)?;
-    if is_blank(&text) {
-        let hint = if path.is_file() {
-            "add a key, or omit the file for a default run"
-        } else {
-            "save it to a file, because a pipe can be read only once"
+
+    if let Some(Ok(per_node)) = text.strip_suffix('n').map(str::parse::<u16>) {
+        let total = 5 * u32::from(per_node);
+        Err(format!(
+            "expected a total, not a number per node; for 5 nodes, write {total}"
+        ))
+    } else if text.contains(',') && text.contains(char::is_alphabetic) {
+        let names = text.split_terminator(',').count();
+        Err(format!(
+            "expected a number, not a list of names; write {names}"
+        ))
+    } else {
+        Err("expected a whole number, such as 5".to_owned())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::campaign::Campaign;
+    use crate::plan::{Plan, Variants};
+    use crate::target::Targets;
+    use crate::tests::plan;
+
+    fn first_plan(campaign: &str) -> Plan {
+        let campaign: Campaign = toml::from_str(campaign).unwrap();
+        campaign.cases(&Targets::default()).unwrap().remove(0).plan
+    }
+
+    #[test]
+    fn search_extends_a_default_run_unless_its_faults_are_chosen() {
+        let extends = |plan: &Plan| plan.faults.episodes().iter().any(Episode::extends);
+        let search = first_plan("budget = '9m'");
+        assert!(extends(&search));
+        assert!(!extends(&first_plan("budget = '9m'\nnemeses = ['terms']")));
+        let stored = Variants::of(&search).with_generated_steps(&[]).unwrap();
+        assert!(stored.faults.requires_data_failover());
+        assert_eq!(
+            stored.faults.episodes(),
+            first_plan("seeds = 1").faults.episodes()
+        );
+    }
+
+    #[test]
+    fn search_with_a_set_time_leaves_room_for_its_extension() {
+        let rounds = |kind: &str| {
+            first_plan(&format!("{kind}\nrun.time = '1m'"))
+                .faults
+                .rounds()
         };
-        let path = printable::path(path);
-        return Err(PlanError::Invalid(format!(
-            "the plan {path} is empty; {hint}"
-        )));
+        assert!(rounds("budget = '9m'") < rounds("seeds = 1"));
     }
-    let mut draft = parse(&text, path).map_err(explain)?;
-    if let Some(system) = &mut draft.system {
-        let resolved = system.resolve_programs(directory);
-        resolved.map_err(|error| PlanError::Invalid(error.to_string()))?;
-    } else if let Some(target) = draft
-        .target
-        .take_if(|name| crate::config::names::is_path(name))
-    {
-        let system = read_target(&directory.join(target))?;
-        draft.target = Some(system.name.clone());
-        draft.system = Some(system);
+
+    #[test]
+    fn generator_is_left_out_with_the_reason() {
+        for (text, reason) in [
+            ("network = 'iptables'", "--network switch"),
+            ("sandbox = 'unprivileged'", "needs namespaces"),
+            ("nodes = 2", "fewer than three nodes"),
+        ] {
+            let omitted = plan(text).unwrap().faults.omitted_themes();
+            assert!(omitted[GENERATED_THEME].contains(reason), "{omitted:?}");
+        }
     }
-    Ok(draft)
-}
-
-/// Reads the target description at `path`.
-pub(super) fn read_target(path: &Path) -> Result<Description, PlanError> {
-    Description::read(path)
-        .map_err(|error| PlanError::Target(error).or_misplaced(path, &[FileKind::Target]))
-}
-
-/// Returns true if the TOML document `text` has only comments and white space. Such a file is
-/// usually the output of a command that failed.
-pub(crate) fn is_blank(text: &str) -> bool {
-    let mut lines = text.trim_start_matches('\u{feff}').lines().map(str::trim);
-    lines.all(|line| line.is_empty() || line.starts_with('#'))
-}
-
-/// Reads a file of less than [`PLAN_BYTES_MAX`] bytes.
-pub(super) fn read_text(path: &Path) -> Result<String, PlanError> {
-    let unreadable = |source| PlanError::Unreadable {
-        path: path.to_owned(),
-        source,
-    };
-    let mut text = String::new();
-    let file = std::fs::File::open(path).map_err(unreadable)?;
-    file.take(PLAN_BYTES_MAX)
-        .read_to_string(&mut text)
-        .map_err(unreadable)?;
-    if text.len() as u64 == PLAN_BYTES_MAX {
-        return Err(unreadable(io::ErrorKind::FileTooLarge.into()));
-    }
-    Ok(text)
-}
-
-/// Parses `text` as a plan. `path` is used in error messages only.
-///
-/// # Errors
-/// If `text` is not a plan.
-pub(super) fn parse(text: &str, path: &Path) -> Result<Draft, PlanError> {
-    let mut draft: Draft = toml_file::parse(text).map_err(|reason| PlanError::Malformed {
-        path: path.to_owned(),
-        reason,
-    })?;
-    if let Some(scenario) = &mut draft.scenario {
-        scenario.locate(&path.display().to_string(), text);
-    }
-    Ok(draft)
 }

@@ -1,228 +1,174 @@
-//! Generates the faults of a plan from its seed: a schedule for each group of nodes, combined with
-//! the faults that the target declares.
+//! Generates the faults of a plan from its seed: episodes if its nemesis selects themes, and a
+//! schedule otherwise.
+//!
+//! A nemesis that draws from many fault classes (`mixed`, `swarm`, `flip-flop`) skips those that
+//! the machine or the target does not support, and the plan records each with the reason. An
+//! unsupported class that the user requested by name is an error.
 
-use super::error::ListProblem;
-use super::timing::SpanRange;
-use super::{Plan, PlanError};
+mod episodes;
+mod schedule;
+
+pub(super) use episodes::EpisodePacker;
+pub(super) use schedule::check_schedule;
+
+use super::Plan;
+use super::backends::SandboxSetting;
+use super::error::PlanError;
+use super::faults::{Episodes, FaultSource, Faults};
+use super::injection::ExcludedFaults;
+use crate::target::Target;
 use ordeal_nemesis::FaultClass;
-use ordeal_nemesis::internal::{ClusterModel, FaultPlan};
-use ordeal_nemesis::planner::internal::{
-    Burst, Spacing, classes, generate, in_turn, named_bursts, sequence, within,
-};
-use ordeal_nemesis::planner::{Nemesis, PlanSpec};
-use std::collections::BTreeSet;
+use ordeal_nemesis::backend::AdminCommandKind;
+use ordeal_nemesis::planner::Nemesis;
+use schedule::ScheduleGenerator;
 
-/// The inputs of the generation, besides the plan.
-struct Generation<'a> {
-    plan: &'a Plan,
-    model: ClusterModel,
+/// The generator of a plan's faults. It replaces them, and records the classes that it excludes.
+pub(crate) struct FaultGenerator<'a> {
+    plan: &'a mut Plan,
+    target: &'a dyn Target,
 }
 
-/// Draws the faults of the plan's nemesis for a period of `time_ms`.
-pub(super) fn draw(plan: &Plan, time_ms: u64) -> Result<FaultPlan, PlanError> {
-    let generation = Generation {
-        plan,
-        model: plan.model(),
-    };
-    let schedule = generation.combined(time_ms)?;
-    if plan.is_sweep() && schedule.faults.is_empty() {
-        return Err(PlanError::Invalid(format!(
-            "a run of {time_ms} ms is too short for a fault of {}; raise --time",
-            plan.injection.nemesis
-        )));
-    }
-    Ok(schedule)
-}
-
-impl Generation<'_> {
-    /// Returns one schedule in which the target's declared faults and the groups take turns.
-    fn combined(&self, time_ms: u64) -> Result<FaultPlan, PlanError> {
-        let plan = self.plan;
-        let model = &self.model;
-        let spec = self.spec(plan.cluster.nodes, time_ms);
-        let ranges = (spec.duration_ms, spec.interval_ms);
-        let declared = named_bursts(
-            model,
-            plan.injection.nemesis.declared(),
-            ranges,
-            time_ms,
-            plan.seed,
-        );
-        let mut schedules = self.group_schedules(time_ms)?;
-        if model.topology.roles.len() == 1 && declared.is_empty() {
-            let (_, only_schedule) = schedules.swap_remove(0);
-            return Ok(only_schedule);
-        }
-        let mut sources = vec![declared];
-        for (group, schedule) in &schedules {
-            let mut bursts = Burst::all_of(schedule);
-            let after_first = bursts.len().min(1);
-            bursts.splice(after_first..after_first, self.cut_off(group));
-            sources.push(bursts);
-        }
-        // A group that is too small to be partitioned can still be cut off.
-        let mut unscheduled_groups = plan.active_groups(model);
-        unscheduled_groups.retain(|group| schedules.iter().all(|(other, _)| other != group));
-        sources.extend(
-            unscheduled_groups
-                .iter()
-                .map(|group| Vec::from_iter(self.cut_off(group))),
-        );
-        Ok(sequence(in_turn(sources), time_ms))
+impl<'a> FaultGenerator<'a> {
+    pub(crate) fn new(plan: &'a mut Plan, target: &'a dyn Target) -> Self {
+        FaultGenerator { plan, target }
     }
 
-    /// Returns a burst that cuts `group` off from the others, if the nemesis includes that.
-    fn cut_off(&self, group: &str) -> Option<Burst> {
-        use Nemesis::{Halves, Isolate, Mixed, Partition};
-        let mut members = self.plan.injection.nemesis.members().iter();
-        let is_included =
-            members.any(|member| matches!(member, Mixed | Partition | Halves | Isolate));
-        let is_supported = !self.omitted_classes(group).contains(&FaultClass::Partition);
-        if is_included && is_supported {
-            Burst::cut_off(&self.model, group)
-        } else {
-            None
+    /// Generates the first faults of a new plan, without the classes that the target does not
+    /// support. If they are episodes, they get the settings in `episode_keys`.
+    pub(super) fn generate(mut self, episode_keys: Episodes) -> Result<(), PlanError> {
+        let injection = &self.plan.injection;
+        if injection.nemesis == Nemesis::FlipFlop
+            && let Some(interval) = injection.timing.fault_interval
+        {
+            return Err(PlanError::Invalid(format!(
+                "--fault-interval {interval} conflicts with nemesis flip-flop, whose intervals are \
+                 as long as its faults; use --fault-duration"
+            )));
+        }
+
+        let unsupported = self.target.without();
+        let mut excluded = match injection.nemesis.members() {
+            [Nemesis::Swarm | Nemesis::FlipFlop] => self.unsupported_admin_classes(),
+            _ => ExcludedFaults::new(),
+        };
+        if injection.nemesis.is_combined() {
+            excluded.extend(unsupported.clone());
+        }
+        self.plan.injection.excluded_faults = excluded;
+        self.replace_faults(episode_keys)?;
+
+        // An unsupported class remains only if the user named its nemesis.
+        let faults = self.plan.faults.scheduled().iter();
+        let mut classes = faults.map(|planned| planned.fault.class());
+        match classes.find_map(|class| unsupported.get(&class.released()?)) {
+            None => Ok(()),
+            Some(reason) => Err(PlanError::Invalid(format!(
+                "target {} does not support nemesis {}: {reason}",
+                self.plan.cluster.target, self.plan.injection.nemesis
+            ))),
         }
     }
 
-    /// Returns the schedule of each group that is large enough for the nemesis. The seed selects
-    /// the first group, because a slow system may not get far.
-    fn group_schedules(&self, time_ms: u64) -> Result<Vec<(&str, FaultPlan)>, PlanError> {
-        let topology = &self.model.topology;
-        let mut groups: Vec<(u64, &str)> =
-            (0..).zip(self.plan.active_groups(&self.model)).collect();
-        let turn = self.plan.seed.wrapping_sub(1) % groups.len() as u64;
-        groups.rotate_left(usize::try_from(turn).expect("the remainder is less than a length"));
-        let mut schedules = Vec::new();
-        let mut error = None;
-        for (index, group) in groups {
-            let spec = PlanSpec {
-                without: self.omitted_classes(group),
-                // Each group gets other faults.
-                seed: self.plan.seed.wrapping_add(index * 1_000_000),
-                ..self.spec(topology.size(group), time_ms)
-            };
-            match self.generate_for_group(&spec) {
-                Ok(schedule) => schedules.push((group, self.move_to_group(&schedule, group))),
-                Err(problem) => error = error.or(Some(problem)),
+    /// Generates the faults again after the plan's settings have changed. The user's steps stay.
+    pub(super) fn regenerate(mut self) -> Result<(), PlanError> {
+        if self.plan.faults.source() != FaultSource::Nemesis {
+            return Ok(());
+        }
+        self.replace_faults(self.plan.faults.episode_keys())
+    }
+
+    /// Generates the default episodes again, for a run that has a limit and may not finish them.
+    ///
+    /// # Errors
+    /// As for their first generation.
+    pub(crate) fn repack_for_limit(self) -> Result<(), PlanError> {
+        let is_default = self.plan.injection.nemesis == Nemesis::Mixed;
+        if !is_default || !matches!(self.plan.faults, Faults::Episodes(_)) {
+            return Ok(());
+        }
+
+        let keys = Episodes {
+            is_limited: true,
+            ..self.plan.faults.episode_keys()
+        };
+        let packer = EpisodePacker::new(self.plan, self.target);
+        let themes = packer.select_themes(&keys.themes)?;
+        self.plan.faults = Faults::Episodes(packer.episodes(&themes, keys)?);
+        Ok(())
+    }
+
+    /// Gives the plan new episodes or a new schedule, as its nemesis requires.
+    fn replace_faults(&mut self, episode_keys: Episodes) -> Result<(), PlanError> {
+        let injection = &mut self.plan.injection;
+        let is_unprivileged = self.plan.backends.sandbox == SandboxSetting::Unprivileged;
+        if is_unprivileged && injection.nemesis.is_combined() {
+            for class in [FaultClass::PowerLoss, FaultClass::Damage] {
+                let reason = "it needs namespaces and FUSE".to_owned();
+                injection.excluded_faults.insert(class, reason);
             }
         }
-        match error {
-            Some(error) if schedules.is_empty() => Err(error),
-            _ => Ok(schedules),
-        }
-    }
 
-    /// Moves `schedule` to `group`, without the faults that the target does not support there. A
-    /// nemesis that the user named keeps those that no group supports, so that they are reported.
-    fn move_to_group(&self, schedule: &FaultPlan, group: &str) -> FaultPlan {
-        let plan = self.plan;
-        let model = &self.model;
-        let is_admin_group = group == model.topology.admin_group();
-        let excluded = plan.unsupported_in(group);
-        let omits_undeclared =
-            plan.capabilities().declares_admin_commands && plan.injection.nemesis.is_combined();
-        let faults = schedule.faults.iter().filter_map(|planned| {
-            let fault = within(&planned.fault, &model.topology, group)?;
-            let is_supported = match fault.admin_kind() {
-                Some(kind) => is_admin_group && (!omits_undeclared || model.admin.contains(&kind)),
-                None => !excluded
-                    .iter()
-                    .any(|class| fault.class() == (*class).into()),
-            };
-            is_supported.then(|| planned.with(fault))
-        });
-        let faults = faults.collect();
-        FaultPlan { faults }
-    }
-
-    /// Returns the classes that a combined nemesis omits in `group`.
-    fn omitted_classes(&self, group: &str) -> BTreeSet<FaultClass> {
-        let mut without = self.plan.unsupported_in(group);
-        without.extend(self.plan.injection.excluded_faults.keys());
-        if group != self.model.topology.admin_group() {
-            without.extend([FaultClass::Admin, FaultClass::Membership]);
-        }
-        without
-    }
-
-    fn spec(&self, nodes: u16, time_ms: u64) -> PlanSpec {
-        let plan = self.plan;
-        let timing = self.plan.injection.timing;
-        let default = PlanSpec::new(
-            plan.injection.nemesis.members()[0],
-            nodes,
-            time_ms,
-            plan.seed,
-        );
-        let millis_or =
-            |range: Option<SpanRange>, default| range.map_or(default, SpanRange::as_millis);
-        PlanSpec {
-            duration_ms: millis_or(timing.fault_duration, default.duration_ms),
-            interval_ms: millis_or(timing.fault_interval, default.interval_ms),
-            ..default
-        }
-    }
-
-    /// Generates the schedule of one group, as if it were the whole cluster.
-    fn generate_for_group(&self, spec: &PlanSpec) -> Result<FaultPlan, PlanError> {
-        let spacing = if self.plan.injection.timing.is_custom() {
-            Spacing::Sequential
+        let packer = EpisodePacker::new(self.plan, self.target);
+        let themes = packer.select_themes(&episode_keys.themes)?;
+        self.plan.faults = if themes.is_empty() {
+            Faults::Schedule(ScheduleGenerator::new(self.plan).generate()?)
         } else {
-            Spacing::Overlapping
+            Faults::Episodes(packer.episodes(&themes, episode_keys)?)
         };
-        let schedule = generate(spec, self.plan.injection.nemesis.members(), spacing)?;
-        check_members(self.plan, &schedule)?;
-        Ok(schedule)
-    }
-}
-
-/// Checks that `schedule` has a fault class of every member of a list of nemeses.
-fn check_members(plan: &Plan, schedule: &FaultPlan) -> Result<(), PlanError> {
-    let members = plan.injection.nemesis.members();
-    let planned = schedule.classes();
-    let is_absent = |member: &&Nemesis| !classes(**member).any(|class| planned.contains(&class));
-    match members.iter().find(is_absent) {
-        Some(member) if members.len() > 1 => Err(PlanError::NemesisList {
-            list: plan.injection.nemesis.to_string(),
-            problem: ListProblem::NoTime(*member),
-        }),
-        _ => Ok(()),
-    }
-}
-
-impl Plan {
-    /// Returns the groups on which a fault can have an effect.
-    pub(super) fn active_groups<'a>(&self, model: &'a ClusterModel) -> Vec<&'a str> {
-        let mut groups = model.topology.groups();
-        groups.retain(|group| !self.is_idle(group));
-        groups
+        Ok(())
     }
 
-    /// Returns the fault classes that a role of `group` is not designed to tolerate.
-    pub(crate) fn unsupported_in(&self, group: &str) -> BTreeSet<FaultClass> {
-        let topology = self.topology();
-        let roles = self.declared_roles().into_iter();
-        let roles = roles.filter(|role| topology.group(Some(&role.name)) == group);
-        roles
-            .flat_map(|role| role.unsupported_faults.into_keys())
-            .collect()
+    /// Returns the fault classes that need admin commands that the target does not support.
+    fn unsupported_admin_classes(&self) -> ExcludedFaults {
+        let class_of = |kind: &AdminCommandKind| match kind {
+            AdminCommandKind::Membership => FaultClass::Membership,
+            _ => FaultClass::Admin,
+        };
+        let supported = self.target.orders(&self.plan.cluster.node_flags);
+        // A description can declare some of a class's operations, and only those are generated.
+        let keeps_admin_class = self.plan.capabilities().declares_admin_commands
+            && supported
+                .iter()
+                .any(|kind| class_of(kind) == FaultClass::Admin);
+
+        let mut excluded = ExcludedFaults::new();
+        for kind in AdminCommandKind::ALL.iter() {
+            let class = class_of(kind);
+            if supported.contains(kind) || (class == FaultClass::Admin && keeps_admin_class) {
+                continue;
+            }
+            excluded
+                .entry(class)
+                .or_insert_with(|| self.unsupported_command_reason(*kind));
+        }
+        excluded
+    }
+
+    /// Returns the stored reason for excluding the faults that need the admin command `kind`.
+    fn unsupported_command_reason(&self, kind: AdminCommandKind) -> String {
+        let target = &self.plan.cluster.target;
+        if self.plan.cluster.uses_protocol_2() {
+            format!("target {target} does not support the admin command `{kind}`")
+        } else {
+            // This wording must not change; see `uses_protocol_2`.
+            format!("target {target} takes no orders of the kind `{kind}`")
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::Draft;
     use super::*;
+    use crate::plan::{Draft, read_named_files, validate};
     use crate::target::Targets;
-    use ordeal_nemesis::backend::AdminCommandKind;
     use ordeal_nemesis::internal::{ActionSpec, FaultKind};
+    use std::collections::BTreeSet;
 
     fn plan(target: &str, seed: u64, nemesis: &str) -> Plan {
         let target = target.replace("./", concat!(env!("CARGO_MANIFEST_DIR"), "/"));
         let mut draft = crate::tests::draft(&format!("target = '{target}'; nemesis = '{nemesis}'"));
-        draft.read_files().unwrap();
-        let plan = draft.validate(&Targets::default(), || seed);
+        read_named_files(&mut draft).unwrap();
+        let plan = validate(draft, &Targets::default(), || seed);
         plan.unwrap_or_else(|error| panic!("{target}, {nemesis}, seed {seed}: {error}"))
     }
 
@@ -240,7 +186,7 @@ mod tests {
 
     /// Returns the names of the fault classes and partition shapes that the target supports.
     fn supported(plan: &Plan) -> BTreeSet<String> {
-        let model = plan.model();
+        let model = plan.cluster.model();
         let target = plan.resolve_target(&Targets::default()).target;
         let groups = model.topology.groups();
         let commands = target.orders(&plan.cluster.node_flags);
@@ -249,7 +195,7 @@ mod tests {
             target.without().contains_key(&class)
                 || groups
                     .iter()
-                    .all(|group| plan.unsupported_in(group).contains(&class))
+                    .all(|group| plan.cluster.unsupported_in(group).contains(&class))
         };
         let classes = FaultKind::ALL.into_iter().filter(|kind| match kind {
             _ if kind.released().is_some_and(is_excluded) => false,
@@ -316,7 +262,7 @@ mod tests {
                     "{case}"
                 );
                 let draft: Draft = toml::from_str(&text).unwrap();
-                let again = draft.validate(&Targets::default(), || seed).unwrap();
+                let again = validate(draft, &Targets::default(), || seed).unwrap();
                 assert_eq!(again.faults, plan.faults, "{case}");
             }
         }

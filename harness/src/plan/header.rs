@@ -1,228 +1,246 @@
 //! The header that a run prints before it starts: one line for each fact of its plan.
 
-use super::{BackendChoices, Plan, SandboxSetting};
+use super::Plan;
+use super::backends::{BackendChoices, SandboxSetting};
+use super::external::ExternalFaults;
+use super::faults::Faults;
 use ordeal_checker::render::{counted, grouped};
+use ordeal_nemesis::internal::extension_factor;
 use ordeal_workloads::WorkloadName;
 use std::fmt;
 
 /// The summary of the register workload for a target without compare-and-set.
 const REGISTER_WITHOUT_CAS: &str = "reads and unique writes on independent keys";
 
-/// The label of a header line, and its text if the plan has that line.
-type Line = (&'static str, Option<String>);
+/// The number of fault classes up to which the header lists each of them.
+const LISTED_CLASSES_MAX: usize = 4;
 
-/// Joins `items`, or returns `None` if there are none.
-fn list(items: &[String], separator: &str) -> Option<String> {
-    (!items.is_empty()).then(|| items.join(separator))
+/// The description of a plan, and of the backends that were chosen for it.
+pub(super) struct Header<'a> {
+    pub(super) plan: &'a Plan,
+    pub(super) backends: &'a BackendChoices,
 }
 
-impl Plan {
-    /// Returns the lines about the system under test.
-    fn cluster_lines(&self) -> Vec<Line> {
-        let cluster = &self.cluster;
+impl fmt::Display for Header<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.write_cluster(f)?;
+        self.write_clients(f)?;
+        self.write_faults(f)?;
+        self.write_run(f)
+    }
+}
+
+impl Header<'_> {
+    fn write_cluster(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let cluster = &self.plan.cluster;
+        line(f, "target", self.describe_target())?;
+        optional_line(f, "roles", cluster.describe_roles())?;
+        optional_line(f, "names", self.plan.node_names().legend())?;
+
         let options = cluster.options.iter();
         let options = Vec::from_iter(options.map(|(key, value)| format!("{key}={value}")));
-        let defects = list(&cluster.defects, ", ").map(|all| format!("{all} (violation expected)"));
-        let binary = cluster.node_binary.as_ref();
-        vec![
-            ("target", Some(self.describe_cluster())),
-            ("roles", self.describe_roles()),
-            ("names", self.node_names().legend()),
-            ("options", list(&options, ", ")),
-            ("binary", binary.map(|path| path.display().to_string())),
-            ("flags", list(&cluster.node_flags, " ")),
-            ("DEFECTS", defects),
-        ]
-    }
-
-    /// Returns the lines about the workload and its workers.
-    fn client_lines(&self) -> Vec<Line> {
-        let mut lines = vec![
-            ("workload", Some(self.describe_workload())),
-            ("levels", self.checks.guarantees.describe_levels()),
-            ("losses", self.checks.guarantees.describe_loss_window()),
-        ];
-        if self.capabilities().has_history {
-            let rate = format!("up to {} operations/s", grouped(self.clients.rate));
-            let timeout = format!("{} per request", self.clients.op_timeout);
-            lines.extend([
-                ("clients", Some(self.describe_workers())),
-                ("rate", Some(rate)),
-                ("timeout", Some(timeout)),
-            ]);
+        optional_line(f, "options", joined(&options, ", "))?;
+        if let Some(path) = &cluster.node_binary {
+            line(f, "binary", path.display())?;
         }
-        lines
+        optional_line(f, "flags", joined(&cluster.node_flags, " "))?;
+        if let Some(defects) = joined(&cluster.defects, ", ") {
+            line(f, "DEFECTS", format!("{defects} (violation expected)"))?;
+        }
+        Ok(())
     }
 
-    /// Returns the lines about the faults.
-    fn fault_lines(&self) -> Vec<Line> {
-        let excluded = self.injection.excluded_faults.keys();
+    fn write_clients(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let clients = &self.plan.clients;
+        let guarantees = &self.plan.checks.guarantees;
+        line(f, "workload", self.describe_workload())?;
+        optional_line(f, "levels", guarantees.describe_levels())?;
+        optional_line(f, "losses", guarantees.describe_loss_window())?;
+
+        if self.plan.capabilities().has_history {
+            line(f, "clients", self.describe_workers())?;
+            line(
+                f,
+                "rate",
+                format!("up to {} operations/s", grouped(clients.rate)),
+            )?;
+            line(f, "timeout", format!("{} per request", clients.op_timeout))?;
+        }
+        Ok(())
+    }
+
+    fn write_faults(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let plan = self.plan;
+        let nemesis = &plan.injection.nemesis;
+        match &plan.faults {
+            Faults::Schedule(_) => {
+                line(
+                    f,
+                    "nemesis",
+                    format!("{nemesis}: {}", self.describe_classes()),
+                )?;
+            }
+            Faults::Episodes(episodes) => {
+                let rounds = counted(plan.faults.rounds(), "round");
+                let episodes = counted(episodes.list.len(), "episode");
+                line(f, "nemesis", format!("{nemesis}: {rounds} in {episodes}"))?;
+            }
+            Faults::Scenario(scenario) => {
+                line(f, "scenario", scenario)?;
+                line(f, "summary", &scenario.summary)?;
+                line(f, "injects", self.describe_classes())?;
+            }
+            Faults::Session(_) => line(f, "nemesis", "the steps of this session")?,
+        }
+
+        let excluded = plan.injection.excluded_faults.keys();
         let excluded = Vec::from_iter(excluded.map(ToString::to_string));
-        let excluded = list(&excluded, ", ").map(|all| format!("{all} (reasons in plan.toml)"));
-        let leader = self.describe_substitute_leader(self.capabilities().reports_leader);
-        let promotion = |after| format!("after a majority has had no primary for {after}");
-        let own = self.faults.header(self).into_iter();
-        let mut lines = Vec::from_iter(own.map(|(label, text)| (label, Some(text))));
-        lines.extend([
-            ("excluded", excluded),
-            ("leader", leader),
-            ("promote", self.cluster.promote_after.map(promotion)),
-        ]);
-        lines
+        if let Some(classes) = joined(&excluded, ", ") {
+            line(f, "excluded", format!("{classes} (reasons in plan.toml)"))?;
+        }
+
+        let reports_leader = plan.capabilities().reports_leader;
+        optional_line(f, "leader", plan.describe_substitute_leader(reports_leader))?;
+        if let Some(after) = plan.cluster.promote_after {
+            line(
+                f,
+                "promote",
+                format!("after a majority has had no primary for {after}"),
+            )?;
+        }
+        Ok(())
     }
 
-    /// Returns the lines about the phases, the backends and the seed.
-    fn run_lines(&self, backends: &BackendChoices) -> Vec<Line> {
+    /// Writes the lines about the phases, the backends and the seed.
+    fn write_run(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let plan = self.plan;
         let phases = format!(
             "{} warm-up, {}, recovery within {}",
-            self.phases.warm_up,
-            self.describe_time(),
-            self.phases.recovery_bound
+            plan.phases.warm_up,
+            self.describe_main_phase(),
+            plan.phases.recovery_bound
         );
-        let stop = || "at the first violation".to_owned();
-        let network = match (&backends.network, self.backends.sandbox) {
-            (Some(chosen), _) => chosen.clone(),
-            (None, SandboxSetting::Unprivileged) => "relay".to_owned(),
-            (None, _) => self.backends.network.to_string(),
-        };
-        let has_network = self.capabilities().needs_sandbox;
-        vec![
-            ("phases", Some(phases)),
-            ("stop", self.phases.stop_on_violation.then(stop)),
-            ("network", has_network.then_some(network)),
-            ("expiry", self.describe_expiry()),
-            ("disks", backends.disk.clone()),
-            ("seed", Some(self.seed.to_string())),
-        ]
+        line(f, "phases", phases)?;
+        if plan.phases.stop_on_violation {
+            line(f, "stop", "at the first violation")?;
+        }
+
+        match ExternalFaults::of(plan) {
+            Some(external) => optional_line(f, "expiry", external.describe_expiry())?,
+            None => line(f, "network", self.describe_network())?,
+        }
+        optional_line(f, "disks", self.backends.disk.clone())?;
+        line(f, "seed", plan.seed)
     }
 
-    fn describe_time(&self) -> String {
-        if self.faults.policy().is_timed {
-            return format!("{} of faults", self.phases.time);
+    fn describe_target(&self) -> String {
+        let cluster = &self.plan.cluster;
+        let target = format!("{}, {}", cluster.target, counted(cluster.nodes, "node"));
+        match self.plan.processes() - cluster.nodes {
+            0 if cluster.external().is_some() => format!("{target}, external"),
+            0 => target,
+            spares => format!("{target} and {}", counted(spares, "spare")),
         }
-        if self.faults.episodes().is_empty() {
-            return format!("the steps (time limit {})", self.phases.time);
-        }
-        let seconds = self.estimate().as_secs().max(2);
-        format!(
-            "about {} to {} s of faults (at most {})",
-            seconds / 2,
-            seconds * 3 / 2,
-            self.phases.time
-        )
-    }
-
-    fn describe_cluster(&self) -> String {
-        let cluster = format!(
-            "{}, {}",
-            self.cluster.target,
-            counted(self.cluster.nodes, "node")
-        );
-        match self.processes() - self.cluster.nodes {
-            0 if !self.capabilities().needs_sandbox => format!("{cluster}, external"),
-            0 => cluster,
-            spares => format!("{cluster} and {}", counted(spares, "spare")),
-        }
-    }
-
-    /// Lists the nodes of each role, if there are several roles: `db n1–n3, etcd n4`.
-    pub(crate) fn describe_roles(&self) -> Option<String> {
-        let roles = self.topology().roles;
-        let mut last = 0;
-        let each = roles.iter().map(|role| {
-            let first = last + 1;
-            last = first + role.count - 1;
-            match role.count {
-                1 => format!("{} n{first}", role.name),
-                _ => format!("{} n{first}–n{last}", role.name),
-            }
-        });
-        (roles.len() > 1).then(|| each.collect::<Vec<_>>().join(", "))
     }
 
     fn describe_workload(&self) -> String {
-        if !self.clients.has_workload {
+        let clients = &self.plan.clients;
+        let capabilities = self.plan.capabilities();
+        if !clients.has_workload {
             return "none, so consistency is not checked".to_owned();
         }
-        if !self.capabilities().has_history {
-            return format!(
-                "test commands, up to {} in parallel",
-                self.clients.concurrency
-            );
+        if !capabilities.has_history {
+            return format!("test commands, up to {} in parallel", clients.concurrency);
         }
-        if let Some(custom) = &self.clients.custom {
+        if let Some(custom) = &clients.custom {
             return format!("{}: from a workload file", custom.name);
         }
-        if let Some(test) = &self.clients.maelstrom {
+        if let Some(test) = &clients.maelstrom {
             return test.to_string();
         }
-        let workload = self.clients.workload;
-        match &self.clients.mix {
+
+        let workload = clients.workload;
+        match &clients.mix {
             Some(mix) => format!("{workload}: {mix}"),
-            None if workload == WorkloadName::REGISTER && !self.capabilities().has_cas => {
+            None if workload == WorkloadName::REGISTER && !capabilities.has_cas => {
                 format!("{workload}: {REGISTER_WITHOUT_CAS}")
             }
-            // The summary names the strictest level.
-            None if self.checks.guarantees.describe_levels().is_some() => workload.to_string(),
+            // The summary names the strictest level, and so would contradict the `levels` line.
+            None if self.plan.checks.guarantees.describe_levels().is_some() => workload.to_string(),
             None => format!("{workload}: {}", workload.summary()),
         }
     }
 
     fn describe_workers(&self) -> String {
-        let roles = [
-            (self.clients.concurrency, "standard"),
-            (self.clients.long_timeout_clients, "long-timeout"),
-            (self.clients.readers, "read-only"),
+        let clients = &self.plan.clients;
+        let counts = [
+            (clients.concurrency, "standard"),
+            (clients.long_timeout_clients, "long-timeout"),
+            (clients.readers, "read-only"),
         ];
-        let roles = roles.into_iter().filter(|(count, _)| *count > 0);
-        let roles: Vec<String> = roles
-            .map(|(count, role)| format!("{count} {role}"))
-            .collect();
+        let present = counts.into_iter().filter(|(count, _)| *count > 0);
+        let roles = Vec::from_iter(present.map(|(count, role)| format!("{count} {role}")));
+
         match roles.len() {
-            1 => self.workers().to_string(),
-            _ => format!("{} ({})", self.workers(), roles.join(", ")),
+            1 => clients.worker_count().to_string(),
+            _ => format!("{} ({})", clients.worker_count(), roles.join(", ")),
         }
     }
 
-    /// Returns true if some fault targets the leader although the target does not report one.
-    pub(super) fn needs_substitute_leader(&self, reports_leader: bool) -> bool {
-        let faults = self.possible_faults();
-        let mut faults = faults.faults.iter();
-        !reports_leader
-            && self.faults.policy().substitutes_leader
-            && faults.any(|planned| planned.fault.needs_leader())
+    /// Describes the planned faults: `3 faults (2 kill, 1 pause)`.
+    fn describe_classes(&self) -> String {
+        let classes = self.plan.classes();
+        let total = counted(classes.values().sum::<usize>(), "fault");
+        match classes.len() {
+            0 => "no faults".to_owned(),
+            1..=LISTED_CLASSES_MAX => {
+                let counts = classes
+                    .iter()
+                    .map(|(class, count)| format!("{count} {class}"));
+                format!("{total} ({})", Vec::from_iter(counts).join(", "))
+            }
+            count => format!("{total} in {count} classes"),
+        }
     }
 
-    /// Describes which node substitutes for the leader, if the plan needs a substitute.
-    pub(crate) fn describe_substitute_leader(&self, reports_leader: bool) -> Option<String> {
-        let substitute = match self.fixed_primary() {
-            Some(primary) => self.node_names().of(primary),
-            None => "a different node every 5 s".to_owned(),
-        };
-        let is_needed = self.needs_substitute_leader(reports_leader);
-        is_needed.then(|| format!("not reported; faults that target the leader use {substitute}"))
+    fn describe_main_phase(&self) -> String {
+        let time = self.plan.phases.time;
+        let episodes = self.plan.faults.episodes();
+        if self.plan.faults.fills_time() {
+            return format!("{time} of faults");
+        }
+        if episodes.is_empty() {
+            return format!("the steps (time limit {time})");
+        }
+
+        let estimate = self.plan.cluster.estimate(episodes) * extension_factor(episodes);
+        let seconds = estimate.as_secs().max(2);
+        let shortest = seconds / 2;
+        let longest = seconds * 3 / 2;
+        format!("about {shortest} to {longest} s of faults (at most {time})")
+    }
+
+    fn describe_network(&self) -> String {
+        let requested = &self.plan.backends;
+        match &self.backends.network {
+            Some(chosen) => chosen.clone(),
+            None if requested.sandbox == SandboxSetting::Unprivileged => "relay".to_owned(),
+            None => requested.network.to_string(),
+        }
     }
 }
 
-impl Plan {
-    pub(super) fn write_header(
-        &self,
-        backends: &BackendChoices,
-        f: &mut fmt::Formatter<'_>,
-    ) -> fmt::Result {
-        let sections = [
-            self.cluster_lines(),
-            self.client_lines(),
-            self.fault_lines(),
-            self.run_lines(backends),
-        ];
-        for (label, text) in sections.concat() {
-            if let Some(text) = text {
-                writeln!(f, "  {label:<9} {text}")?;
-            }
-        }
-        Ok(())
-    }
+fn line(f: &mut fmt::Formatter<'_>, label: &str, text: impl fmt::Display) -> fmt::Result {
+    writeln!(f, "  {label:<9} {text}")
+}
+
+fn optional_line(f: &mut fmt::Formatter<'_>, label: &str, text: Option<String>) -> fmt::Result {
+    text.map_or(Ok(()), |text| line(f, label, text))
+}
+
+/// Joins `items`, or returns `None` if there are none.
+fn joined(items: &[String], separator: &str) -> Option<String> {
+    (!items.is_empty()).then(|| items.join(separator))
 }
 
 #[cfg(test)]
@@ -256,7 +274,6 @@ mod tests {
             let text = format!("[scenario]; name = 'x'; summary = 'y'; step = {steps}; {key}");
             let plan = crate::tests::plan(&text).unwrap();
             assert_eq!(plan.faults.expected_exit(), exit);
-            assert_eq!(plan.faults.describe_size(&plan), "1 fault, 2 steps");
         }
     }
 }

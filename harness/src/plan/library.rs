@@ -1,16 +1,10 @@
 //! The built-in scenarios, and the lookup of a scenario by name or path.
 
-use super::{Draft, PlanError, draft};
+use super::draft::Draft;
+use super::embedded::embedded;
+use super::error::PlanError;
+use super::files;
 use std::path::Path;
-
-/// Embeds TOML files of this package. `embedded!["themes": "blackout",]` is a slice with one pair:
-/// `"blackout"` and the contents of `themes/blackout.toml`.
-macro_rules! embedded {
-    ($directory:literal: $($name:literal,)*) => {
-        &[$(($name, include_str!(concat!("../../", $directory, "/", $name, ".toml"))),)*]
-    };
-}
-pub(super) use embedded;
 
 /// The name and source of each built-in scenario, in the order of `ordeal list`.
 pub(crate) const SCENARIOS: &[(&str, &str)] = embedded![
@@ -58,8 +52,8 @@ pub(crate) fn scenario(name: &Path) -> Result<Draft, PlanError> {
     let text_name = name.to_string_lossy();
     let known = SCENARIOS.iter().find(|(known, _)| *known == text_name);
     let draft = match known {
-        Some((known, text)) => draft::parse(text, Path::new(&format!("{known}.toml")))?,
-        None => draft::read(name)?,
+        Some((known, text)) => files::parse(text, Path::new(&format!("{known}.toml")))?,
+        None => files::read(name)?,
     };
     if draft.scenario.is_none() {
         return Err(PlanError::Invalid(format!(
@@ -89,6 +83,7 @@ pub(crate) fn is_built_in(name: &Path) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::plan::validate;
     use crate::target::Targets;
     use crate::tests::fuzz::fuzz;
     use ordeal_nemesis::scenario::{Script, Step};
@@ -97,19 +92,19 @@ mod tests {
     fn built_in_scenarios_validate_and_round_trip() {
         for (name, _) in SCENARIOS {
             let draft = scenario(Path::new(name)).unwrap();
-            let plan = draft.validate(&Targets::default(), || 7).unwrap();
+            let plan = validate(draft, &Targets::default(), || 7).unwrap();
             assert_eq!(plan.nemesis_name(), *name);
             let stored = plan.to_toml();
-            let reread = draft::parse(&stored, Path::new("plan.toml")).unwrap();
-            let reread = reread.validate(&Targets::default(), || 0).unwrap();
+            let reread = files::parse(&stored, Path::new("plan.toml")).unwrap();
+            let reread = validate(reread, &Targets::default(), || 0).unwrap();
             assert_eq!(reread, plan, "{name}: {stored}");
         }
         assert_eq!(summaries().len(), SCENARIOS.len());
     }
 
     fn error_message(text: &str) -> String {
-        let draft = draft::parse(text, Path::new("my.toml"));
-        let plan = draft.and_then(|draft| draft.validate(&Targets::default(), || 7));
+        let draft = files::parse(text, Path::new("my.toml"));
+        let plan = draft.and_then(|draft| validate(draft, &Targets::default(), || 7));
         plan.unwrap_err().to_string()
     }
 

@@ -1,20 +1,13 @@
 //! The nemesis of a plan: one name, or a comma-separated list.
 
-use super::PlanError;
-use super::draft::{Draft, read};
-use super::error::ListProblem;
+use super::error::{ListProblem, PlanError};
 use super::themes::THEMES;
-use crate::config::names::{self, UnknownName};
-use crate::target::system::{Description, built_in};
-use ordeal_nemesis::internal::{ClusterModel, Topology};
+use crate::config::names;
+use ordeal_nemesis::internal::ClusterModel;
 use ordeal_nemesis::planner::Nemesis;
-use ordeal_nemesis::planner::internal::declared_names;
+use ordeal_nemesis::planner::internal::{declared_names, is_sweep};
 use std::collections::BTreeSet;
 use std::fmt;
-use std::path::Path;
-
-/// The cluster size that is assumed for looking up names, if the target gives none.
-const FALLBACK_NODES: u16 = 5;
 
 /// One or more distinct nemeses. `none` and the combined nemeses occur only alone.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,36 +16,6 @@ pub(crate) struct Nemeses {
     members: Vec<Nemesis>,
     /// The names of the target's own faults, of the sweeps and of themes, and `upgrade`.
     declared: BTreeSet<String>,
-}
-
-impl Nemeses {
-    pub(crate) fn members(&self) -> &[Nemesis] {
-        &self.members
-    }
-
-    pub(crate) fn declared(&self) -> &BTreeSet<String> {
-        &self.declared
-    }
-
-    /// Returns true for `mixed`, `swarm` and `flip-flop`, which choose their own fault classes.
-    pub(crate) fn is_combined(&self) -> bool {
-        self.members.iter().any(|member| member.is_combined())
-    }
-}
-
-impl From<Nemesis> for Nemeses {
-    fn from(nemesis: Nemesis) -> Self {
-        Nemeses {
-            members: vec![nemesis],
-            declared: BTreeSet::new(),
-        }
-    }
-}
-
-impl PartialEq<Nemesis> for Nemeses {
-    fn eq(&self, other: &Nemesis) -> bool {
-        self.members == [*other] && self.declared.is_empty()
-    }
 }
 
 impl Nemeses {
@@ -71,28 +34,25 @@ impl Nemeses {
         themes: &[&str],
     ) -> Result<Self, PlanError> {
         let mut known = Nemeses::names(model);
-        known.extend(
-            themes
-                .iter()
-                .filter(|name| THEMES.iter().all(|(built_in, _)| built_in != *name)),
-        );
-        for name in text
-            .split(',')
-            .map(str::trim)
-            .filter(|name| !name.is_empty())
-        {
-            names::exact("nemesis", name, known.iter().copied())?;
+        let is_built_in = |theme: &str| THEMES.iter().any(|(name, _)| *name == theme);
+        known.extend(themes.iter().filter(|theme| !is_built_in(theme)));
+
+        for name in text.split(',').map(str::trim) {
+            if !name.is_empty() {
+                names::exact("nemesis", name, known.iter().copied())?;
+            }
         }
         Nemeses::parse_any(text)
     }
 
-    /// Parses a list of nemeses, and takes every unknown name for a declared fault.
+    /// Parses a list of nemeses, and treats every unknown name as a declared fault.
     fn parse_any(text: &str) -> Result<Self, PlanError> {
         let invalid = |problem| PlanError::NemesisList {
             list: text.to_owned(),
             problem,
         };
         let is_list = text.contains(',');
+
         let mut members = Vec::new();
         let mut declared = BTreeSet::new();
         for name in text.split(',').map(str::trim) {
@@ -111,85 +71,52 @@ impl Nemeses {
             }
             members.push(member);
         }
+
         if members.is_empty() {
             members.push(Nemesis::None);
         }
         Ok(Nemeses { members, declared })
     }
-}
 
-/// What is known before validation about the faults that a target declares.
-enum Declarations {
-    Described(Box<Description>),
-    /// The target has no description, and so declares none.
-    Absent,
-    Unreadable,
-}
-
-impl Declarations {
-    fn of_target(name: &str) -> Self {
-        let described = |system| Self::Described(Box::new(system));
-        if names::is_path(name) {
-            Description::read(name.as_ref()).map_or(Self::Unreadable, described)
-        } else {
-            built_in(name).map_or(Self::Absent, described)
-        }
+    pub(crate) fn members(&self) -> &[Nemesis] {
+        &self.members
     }
 
-    fn of_plan(file: Draft) -> Self {
-        match file.system {
-            Some(system) if system.check_roles(None).is_ok() => Self::Described(Box::new(system)),
-            Some(_) => Self::Unreadable,
-            None => Self::of_target(&file.target.unwrap_or_default()),
-        }
+    pub(crate) fn declared(&self) -> &BTreeSet<String> {
+        &self.declared
     }
 
-    /// Returns the model of a cluster of the default size.
-    fn model(&self) -> ClusterModel {
-        let Self::Described(system) = self else {
-            return ClusterModel::new(Topology::uniform(FALLBACK_NODES));
-        };
-        system.model(u16::try_from(system.default_nodes()).unwrap_or(FALLBACK_NODES))
+    /// Returns true for `mixed`, `swarm` and `flip-flop`, which choose their own fault classes.
+    pub(crate) fn is_combined(&self) -> bool {
+        self.members.iter().any(|member| member.is_combined())
+    }
+
+    /// Returns true if one of the nemeses is a sweep, such as `crash-points`.
+    pub(crate) fn is_sweep(&self) -> bool {
+        self.declared.iter().any(|name| is_sweep(name))
     }
 }
 
-impl Draft {
-    /// Expands abbreviated names in the `--nemesis` flag. Further names may be declared by the
-    /// target of this draft, or else by that of the file `plan`. If a file cannot be read, an
-    /// unknown name is left for validation to report.
-    pub(crate) fn complete_nemesis(&mut self, plan: Option<&Path>) -> Result<(), UnknownName> {
-        let has_file = |list: &str| list.split(',').map(str::trim).any(names::is_path);
-        let Some(list) = self.nemesis.as_mut().filter(|list| !has_file(list)) else {
-            return Ok(());
-        };
-        // Only a regular file is read here, because a pipe could not be read again later.
-        let file = || read(plan.filter(|path| path.is_file())?).ok();
-        let target = match (&self.target, plan) {
-            (Some(name), _) => Declarations::of_target(name),
-            (None, Some(_)) => file().map_or(Declarations::Unreadable, Declarations::of_plan),
-            (None, None) => Declarations::Absent,
-        };
-        let model = target.model();
-        let is_readable = !matches!(target, Declarations::Unreadable);
-        let known = Nemeses::names(&model);
-        let has_themes = || file().is_some_and(|file| file.theme.is_some());
-        match names::expand_nemeses(list, &known) {
-            Ok(expanded) => *list = expanded,
-            // A plan file may define themes.
-            Err(unknown) if is_readable && !has_themes() => return Err(unknown),
-            Err(_) => {}
+impl From<Nemesis> for Nemeses {
+    fn from(nemesis: Nemesis) -> Self {
+        Nemeses {
+            members: vec![nemesis],
+            declared: BTreeSet::new(),
         }
-        Ok(())
+    }
+}
+
+impl PartialEq<Nemesis> for Nemeses {
+    fn eq(&self, other: &Nemesis) -> bool {
+        self.members == [*other] && self.declared.is_empty()
     }
 }
 
 impl fmt::Display for Nemeses {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // Beside declared names, `none` is only a placeholder.
-        let members = self
-            .members
-            .iter()
-            .filter(|member| **member != Nemesis::None || self.declared.is_empty());
+        // If there are declared names, `none` is only a placeholder.
+        let is_shown = |member: &&Nemesis| **member != Nemesis::None || self.declared.is_empty();
+        let members = self.members.iter().filter(is_shown);
         let mut names: Vec<&str> = members.map(|member| member.name()).collect();
         names.extend(self.declared.iter().map(String::as_str));
         f.write_str(&names.join(","))
@@ -205,17 +132,6 @@ impl std::str::FromStr for Nemeses {
 }
 
 crate::config::notation::stored_as_text!(Nemeses);
-
-/// Returns the first path in `list`, if that is a list of several nemeses.
-pub(super) fn theme_file_in(list: &str) -> Option<&str> {
-    // The name of a single file may contain a comma.
-    if !list.contains(',') || Path::new(list).exists() {
-        return None;
-    }
-    list.split(',')
-        .map(str::trim)
-        .find(|name| names::is_path(name))
-}
 
 #[cfg(test)]
 mod tests {
@@ -259,17 +175,5 @@ mod tests {
             messages.push(plan(text).unwrap_err().to_string());
         }
         insta::assert_snapshot!(messages.join("\n"));
-    }
-
-    #[test]
-    fn theme_file_is_rejected_anywhere_in_a_list() {
-        for list in ["mine.toml,blackout", "blackout, mine.toml"] {
-            let mut draft = crate::tests::draft(&format!("nemesis = '{list}'"));
-            draft.complete_nemesis(None).unwrap();
-            let Err(PlanError::NemesisList { problem, .. }) = draft.read_files() else {
-                panic!("{list} was not rejected as a list");
-            };
-            assert_eq!(problem, ListProblem::ThemeFile("mine.toml".into()));
-        }
     }
 }

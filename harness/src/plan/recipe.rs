@@ -1,7 +1,8 @@
 //! Recipes for exposing seeded defects: a workload, a nemesis and node flags, or a scenario.
 
+use super::draft::Draft;
+use super::error::PlanError;
 use super::library::scenario;
-use super::{Draft, PlanError};
 use ordeal_nemesis::planner::Nemesis;
 use ordeal_workloads::WorkloadName;
 use std::path::Path;
@@ -65,12 +66,15 @@ pub(super) fn apply(mut draft: Draft, defects: &[String]) -> Result<Draft, PlanE
     let Some(defect) = defects.first() else {
         return Ok(draft);
     };
+
+    // Naming the workload keeps the recipe's own from replacing a [mix] or [custom] table.
     if draft.mix.is_some() && draft.workload.is_none() {
         draft.workload = Some(WorkloadName::MIXED.to_string());
     }
     if draft.custom.is_some() && draft.workload.is_none() {
         draft.workload = Some(WorkloadName::CUSTOM.to_string());
     }
+
     let has_faults = draft.nemesis.is_some() || draft.lists_faults();
     match recipe(defect) {
         Some(Recipe::Random(workload, nemesis, flags)) => Ok(draft.or(Draft {

@@ -1,11 +1,10 @@
 //! The `[scenario]` table of a plan: a script of steps with an expected exit code.
 
-mod recorded;
-
-use super::{Plan, PlanError};
+use super::Plan;
+use super::error::PlanError;
 use crate::verdict::Exit;
 use ordeal_checker::render::counted;
-use ordeal_nemesis::internal::{ClusterModel, FaultPlan, StepList, WrittenStep};
+use ordeal_nemesis::internal::{ClusterModel, FaultPlan, Step, StepList, WrittenStep};
 use ordeal_nemesis::planner::Nemesis;
 use ordeal_nemesis::planner::atlas::{self, CATCH_UP_MS};
 use ordeal_nemesis::scenario::{ScriptError, StepPair};
@@ -35,6 +34,39 @@ pub(crate) struct Scenario {
 }
 
 impl Scenario {
+    /// Validates the `steps` of a session like those of a file. The error has no position, because
+    /// all steps but the last have passed before.
+    pub(super) fn of_session(steps: Vec<Step>, plan: &Plan) -> Result<Self, String> {
+        if steps.len() > STEPS_MAX {
+            return Err(format!(
+                "a session may have {STEPS_MAX} steps and pauses; `quit` and start another"
+            ));
+        }
+
+        // `fit_to_plan` repeats these two checks, but its errors have a position.
+        let model = plan.cluster.model();
+        let mut script = StepList::new(steps);
+        script
+            .fix_nodes(&model.topology)
+            .map_err(|error| error.why)?;
+        script.check_in(&model).map_err(|error| error.why)?;
+
+        Ok(Scenario {
+            name: "session".to_owned(),
+            summary: "the steps of a session, and the pauses between them".to_owned(),
+            exit: None,
+            script: fit_to_plan(script, plan).map_err(|problem| problem.message)?,
+        })
+    }
+
+    /// Returns the time that the steps of a session may take, on a target with this `election`
+    /// timeout.
+    pub(super) fn longest(&self, election: Duration) -> Duration {
+        // A long session has more injections and heals than the slack allows for.
+        let actions = Duration::from_secs(self.script.steps.len() as u64);
+        self.script.longest(election) + actions + SLACK
+    }
+
     /// Returns the faults that the scenario may inject, with example nodes for its variables.
     pub(super) fn possible(&self, model: &ClusterModel) -> FaultPlan {
         self.script
@@ -68,7 +100,7 @@ pub(crate) struct ScenarioDraft {
     origin: Origin,
 }
 
-/// The place at which a list of steps is written.
+/// The location of a list of steps in its file.
 #[derive(Clone, Debug, Default, PartialEq)]
 struct Origin {
     file: String,
@@ -76,7 +108,7 @@ struct Origin {
     lines: Vec<usize>,
 }
 
-/// A mistake in a scenario.
+/// An error in a scenario.
 struct Problem {
     /// The number of the step to point at, from 1.
     step: usize,
@@ -155,26 +187,28 @@ impl ScenarioDraft {
     ///
     /// # Errors
     /// The first problem, with its line number.
-    pub(super) fn check(self, plan: &Plan, faults: usize) -> Result<Scenario, PlanError> {
+    pub(super) fn check(&self, plan: &Plan, faults: usize) -> Result<Scenario, PlanError> {
         if plan.injection.nemesis != Nemesis::None {
             return Err(PlanError::ScenarioConflict("a nemesis"));
         }
         if faults > 0 {
             return Err(PlanError::ScenarioConflict("[[fault]] tables"));
         }
+
         let exit = self.exit();
         if exit > Exit::NoProgress.code() {
             let message = format!("exit must be 0, 1, 2 or 3, got {exit}");
             return Err(self.origin.error_at(self.exit_line, &message));
         }
+
         let (script, origin) = self
             .expand()
             .map_err(|problem| self.origin.error(problem))?;
         let script = fit_to_plan(script, plan).map_err(|problem| origin.error(problem))?;
         Ok(Scenario {
-            name: self.name,
-            summary: self.summary,
-            exit: self.exit.map(Spanned::into_inner),
+            name: self.name.clone(),
+            summary: self.summary.clone(),
+            exit: self.exit.clone().map(Spanned::into_inner),
             script,
         })
     }
@@ -204,10 +238,11 @@ impl ScenarioDraft {
 
 /// Returns `script` with its fixed nodes named, if it suits the cluster and the time of `plan`.
 fn fit_to_plan(mut script: StepList, plan: &Plan) -> Result<StepList, Problem> {
-    let model = plan.model();
+    let model = plan.cluster.model();
     script.fix_nodes(&model.topology)?;
     script.check_in(&model)?;
     script.check_workload_runs()?;
+
     if !plan.injection.unsurvivable {
         for group in model.topology.groups() {
             check_destroyed_disks(&script, &model, group)?;
@@ -216,6 +251,7 @@ fn fit_to_plan(mut script: StepList, plan: &Plan) -> Result<StepList, Problem> {
             return Err(too_close(pair));
         }
     }
+
     let time = plan.phases.time.0;
     let shortest = script.shortest();
     if time < shortest {
@@ -236,6 +272,7 @@ fn check_destroyed_disks(
     let tolerated = atlas::max_expendable(nodes);
     let disks_by_step = script.destroys_in(model, group);
     let total: usize = disks_by_step.iter().map(|(_, disks)| disks).sum();
+
     let mut so_far = 0;
     for (step, disks) in disks_by_step {
         so_far += disks;

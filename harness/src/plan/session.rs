@@ -1,22 +1,25 @@
 //! The plan of a session. It has the defaults of a scenario, and becomes one step by step.
 
 mod journal;
-mod round;
+mod planner;
 
 pub(crate) use journal::Journal;
+pub(crate) use planner::{PlayedRound, SessionPlanner};
 
+use super::Plan;
+use super::clients::NO_WORKLOAD;
+use super::draft::Draft;
+use super::error::PlanError;
+use super::fault_support::FaultSupport;
 use super::faults::{Faults, Session};
-use super::scenario::Scenario;
-use super::workload::NO_WORKLOAD;
-use super::{Draft, Plan, PlanError, draft, over};
-use crate::config::span::Span;
+use super::files;
+use super::layer::validate_with_flags;
+use super::phases::TIME_MAX;
 use crate::target::{Target, Targets};
-use ordeal_nemesis::internal::{FaultSpec, Step};
+use ordeal_nemesis::internal::FaultSpec;
 use ordeal_nemesis::network::NODES_MAX;
 use std::path::Path;
 
-/// The longest main phase that any plan may have.
-const TIME_MAX: Span = Span::from_secs(24 * 3600);
 const WORKERS_PER_NODE: u32 = 2;
 /// The default number of operations per second and node.
 const RATE_PER_NODE: u32 = 40;
@@ -56,7 +59,7 @@ pub(crate) fn session(
     fresh_seed: impl FnOnce() -> u64,
 ) -> Result<Plan, PlanError> {
     let file = Draft {
-        scenario: draft::parse(PLACEHOLDER, Path::new("session"))?.scenario,
+        scenario: files::parse(PLACEHOLDER, Path::new("session"))?.scenario,
         time: Some(TIME_MAX),
         nemesis: None,
         fault: None,
@@ -67,101 +70,58 @@ pub(crate) fn session(
         final_restart: None,
         ..file
     };
+
     let requested = flags.clone().or(file.clone());
-    if (requested.system.as_ref()).is_some_and(|system| system.client.is_absent()) {
-        flags.workload.get_or_insert_with(|| NO_WORKLOAD.to_owned());
+    let system = requested.system.as_ref();
+    let lacks_client = system.is_some_and(|system| system.client.is_absent());
+    if lacks_client && flags.workload.is_none() {
+        flags.workload = Some(NO_WORKLOAD.to_owned());
     }
-    let (mut plan, _) = over(flags, file, targets, fresh_seed).map_err(|error| match error {
+
+    let mut plan = match validate_with_flags(flags, file, targets, fresh_seed) {
+        Ok(validated) => validated.plan,
         // The user did not write the placeholder, and cannot change its steps.
-        PlanError::FlagConflict { reason, .. } => PlanError::Invalid(reason),
-        other => other,
-    })?;
-    plan.lighten_workload(&requested);
-    let examples = plan.example_faults(&*plan.resolve_target(targets).target);
+        Err(PlanError::FlagConflict { reason, .. }) => return Err(PlanError::Invalid(reason)),
+        Err(error) => return Err(error),
+    };
+
+    lighten_workload(&mut plan, &requested);
+    let examples = example_faults(&plan, &*plan.resolve_target(targets).target);
     plan.faults = Faults::Session(Session { examples });
     Ok(plan)
 }
 
-impl Plan {
-    /// Gives each node a few clients, unless the user has `requested` a number.
-    fn lighten_workload(&mut self, requested: &Draft) {
-        if requested.concurrency.is_some() || !self.capabilities().has_history {
-            return;
-        }
-        let nodes = u32::from(self.topology().serving_count());
-        self.clients.concurrency = WORKERS_PER_NODE * nodes;
-        // A reader keeps asking an isolated node while the other clients wait for their writes.
-        let has_reads = self.load().read_generator(self.seed, 0).is_some();
-        if has_reads && requested.readers.is_none() {
-            self.clients.readers = nodes;
-        }
-        if requested.rate.is_none() {
-            self.clients.rate = self.clients.rate.min(RATE_PER_NODE * nodes);
-        }
+/// Gives each node a few clients, unless the user has `requested` a number.
+fn lighten_workload(plan: &mut Plan, requested: &Draft) {
+    if requested.concurrency.is_some() || !plan.capabilities().has_history {
+        return;
+    }
+    let nodes = u32::from(plan.cluster.topology().serving_count());
+    plan.clients.concurrency = WORKERS_PER_NODE * nodes;
+
+    // A reader keeps querying an isolated node while the other clients wait for their writes.
+    let has_reads = plan.load().read_generator(plan.seed, 0).is_some();
+    if has_reads && requested.readers.is_none() {
+        plan.clients.readers = nodes;
+    }
+    if requested.rate.is_none() {
+        plan.clients.rate = plan.clients.rate.min(RATE_PER_NODE * nodes);
+    }
+}
+
+/// Returns the [`EXAMPLES`] that `target` supports, and a fault that needs two spares.
+fn example_faults(plan: &Plan, target: &dyn Target) -> Vec<FaultSpec> {
+    let mut notations = Vec::from(EXAMPLES.map(str::to_owned));
+    let nodes = plan.cluster.nodes;
+    if plan.capabilities().needs_sandbox && nodes + 2 <= NODES_MAX {
+        notations.push(format!("grow n{} n{}", nodes + 1, nodes + 2));
     }
 
-    fn example_faults(&self, target: &dyn Target) -> Vec<FaultSpec> {
-        let mut texts = Vec::from(EXAMPLES.map(str::to_owned));
-        let nodes = self.cluster.nodes;
-        if self.capabilities().needs_sandbox && nodes + 2 <= NODES_MAX {
-            texts.push(format!("grow n{} n{}", nodes + 1, nodes + 2));
-        }
-        let parse = |text: &String| text.parse().expect("the notation is valid");
-        let mut faults: Vec<FaultSpec> = texts.iter().map(parse).collect();
-        faults.retain(|fault| self.obstacle_in_any_group(fault, target).is_none());
-        faults
-    }
-
-    /// Returns the reason why `fault` is impossible in every group that it may affect, if it is.
-    fn obstacle_in_any_group(&self, fault: &FaultSpec, target: &dyn Target) -> Option<String> {
-        let mut model = self.model();
-        model.admin = target.orders(&self.cluster.node_flags);
-        let groups = match &fault.scope {
-            Some(scope) => vec![model.topology.group(Some(scope))],
-            None => model.topology.groups(),
-        };
-        let mut reason = None;
-        for group in groups {
-            reason = Some(self.obstacle(fault, &model, group, target)?);
-        }
-        reason
-    }
-
-    /// Returns the plan that repeats the `steps` of this session.
-    ///
-    /// # Errors
-    /// If the last step would be invalid in a scenario, or needs more than the session has.
-    pub(crate) fn with_steps(&self, steps: Vec<Step>, target: &dyn Target) -> Result<Plan, String> {
-        let needs_clients = steps.last().is_some_and(round::counts_operations);
-        if needs_clients && !self.capabilities().has_history {
-            return Err("this step involves operations, so it needs a --workload".to_owned());
-        }
-        let mut plan = self.clone();
-        plan.phases.time = TIME_MAX;
-        let scenario = Scenario::of_session(steps, &plan)?;
-        plan.phases.time = Span(scenario.longest(target.times().elect)).min(TIME_MAX);
-        let faults = scenario.possible(&plan.model());
-        plan.faults = Faults::Scenario(scenario);
-
-        if let Some(latest) = faults.faults.last()
-            && let Some(reason) = self.obstacle_in_any_group(&latest.fault, target)
-        {
-            return Err(format!("cannot inject `{}`: {reason}", latest.fault));
-        }
-        let available = self.processes();
-        let needed = self.cluster.nodes + faults.spares(self.cluster.nodes);
-        if needed > available {
-            return Err(format!(
-                "n{needed} does not exist; this session has nodes and spares up to n{available}"
-            ));
-        }
-        Ok(plan)
-    }
-
-    /// Returns true if the run looks for violations while it is in progress.
-    pub(crate) fn watches_for_violations(&self) -> bool {
-        self.phases.stop_on_violation || self.faults.policy().reads_prompt
-    }
+    let support = FaultSupport::new(plan, target);
+    let parse = |notation: &String| notation.parse().expect("the notation is valid");
+    let mut faults: Vec<FaultSpec> = notations.iter().map(parse).collect();
+    faults.retain(|fault| support.obstacle_in_every_group(fault).is_none());
+    faults
 }
 
 #[cfg(test)]

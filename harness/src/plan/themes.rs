@@ -1,12 +1,9 @@
-//! The built-in themes, and theme files.
+//! The built-in themes, and the validation of the user's own.
 
-use super::draft::read_text;
+use super::embedded::embedded;
 use super::error::PlanError;
-use super::library::embedded;
 use crate::config::names;
-use crate::config::toml_file;
 use ordeal_nemesis::internal::{ClusterModel, Theme};
-use std::path::Path;
 
 /// The name and source of each built-in theme. Those that find most in a short time come first.
 pub(crate) const THEMES: &[(&str, &str)] = embedded![
@@ -54,16 +51,6 @@ pub(super) fn with_built_in_themes(own: &[Theme]) -> Vec<Theme> {
     all
 }
 
-/// Reads a theme file.
-pub(super) fn read(path: &Path) -> Result<Theme, PlanError> {
-    toml_file::parse(&read_text(path)?).map_err(|error| {
-        PlanError::Invalid(format!(
-            "invalid theme {} (`ordeal list blackout` prints an example): {error}",
-            path.display()
-        ))
-    })
-}
-
 /// Checks a theme that the user wrote.
 pub(super) fn check(theme: &Theme, model: &ClusterModel) -> Result<(), PlanError> {
     let check = || {
@@ -82,6 +69,7 @@ pub(super) fn check(theme: &Theme, model: &ClusterModel) -> Result<(), PlanError
 mod tests {
     use super::*;
     use ordeal_nemesis::internal::Topology;
+    use std::path::Path;
 
     fn check(theme: &Theme) -> Result<(), PlanError> {
         super::check(theme, &ClusterModel::new(Topology::uniform(3)))

@@ -1,339 +1,381 @@
-//! Turns a draft into a plan: checks its settings and fills in the defaults.
+//! Turns a draft into a plan: checks its settings, fills in the defaults, and adds the faults.
+//!
+//! The sections are built in a fixed order, which decides the error that the user sees first.
 
-mod faults;
+mod clients;
+mod fault_defaults;
+mod guarantees;
 mod nodes;
 #[cfg(test)]
 mod tests;
+mod workload;
 
-use super::draft::{Draft, FULL_READ};
-use super::episodes::TIME_MAX;
+use super::backends::BackendSettings;
+use super::checks::CheckSettings;
+use super::cluster::ClusterSettings;
+use super::draft::Draft;
 use super::error::{PlanError, within};
-use super::external::limited_nemesis;
-use super::faults::{Episodes, FaultPolicy, Faults};
+use super::fault_support::FaultSupport;
+use super::faults::{Episodes, FaultSource, Faults, Pacing};
+use super::generation::{FaultGenerator, check_schedule};
+use super::injection::{ExcludedFaults, FaultTiming, InjectionSettings};
 use super::nemeses::Nemeses;
-use super::pace::DEFAULT_TIMEOUT;
-use super::scenario::ScenarioDraft;
-use super::schedule::{self, ExcludedFaults};
-use super::settings::{
-    BackendSettings, CheckSettings, ClientSettings, ClusterSettings, InjectionSettings,
-    PhaseSettings,
-};
-use super::timing::WaitKeys;
-use super::{ClosingSteps, FORMAT, Plan, recipe, variation};
+use super::phases::{ClosingSteps, EPISODES_TIME_LIMIT, PhaseSettings, TIME_MAX};
+use super::{FORMAT, Plan, recipe, themes, variation};
 use crate::config::names;
 use crate::config::span::Span;
-use crate::target::{System, Target, Targets, system};
-use ordeal_nemesis::internal::{ClusterModel, FaultKind, FaultPlan, Topology};
+use crate::target::system::{self, Description};
+use crate::target::{System, Target, Targets};
+use clients::ClientsBuilder;
+use fault_defaults::FaultDefaults;
+use ordeal_nemesis::disk::Directories;
+use ordeal_nemesis::internal::{ClusterModel, FaultPlan, ScheduledFault};
 use ordeal_nemesis::network::BackendPreference;
 use ordeal_nemesis::planner::Nemesis;
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::sync::Arc;
+use std::time::Duration;
+use workload::{SelectedWorkload, WorkloadSelector};
 
-/// The allowed durations of the main phase. Longer tests should be split into several runs.
-const TIME: RangeInclusive<Span> = Span::from_secs(1)..=Span::from_secs(24 * 3600);
+// The allowed values of the plan keys with these names.
+const TIME: RangeInclusive<Span> = Span::from_secs(1)..=TIME_MAX;
 const WARM_UP: RangeInclusive<Span> = Span::from_millis(0)..=Span::from_secs(300);
-const OP_TIMEOUT: RangeInclusive<Span> = Span::from_millis(10)..=Span::from_secs(60);
-const FULL_READ_TIMEOUT: RangeInclusive<Span> = Span::from_millis(10)..=Span::from_secs(600);
-const RECOVERY: RangeInclusive<Span> = Span::from_secs(1)..=Span::from_secs(600);
+const RECOVERY_BOUND: RangeInclusive<Span> = Span::from_secs(1)..=Span::from_secs(600);
 const PROMOTE_AFTER: RangeInclusive<Span> = Span::from_millis(50)..=Span::from_secs(600);
-const RATE: RangeInclusive<u32> = 1..=100_000;
 
-impl Draft {
-    /// Validates the draft, fills in the defaults and generates the fault schedule.
-    ///
-    /// `fresh_seed` is called only if the draft has no seed.
-    ///
-    /// # Errors
-    /// The first invalid setting.
-    pub(crate) fn validate(
-        mut self,
-        targets: &Targets,
-        fresh_seed: impl FnOnce() -> u64,
-    ) -> Result<Plan, PlanError> {
-        self.check_format()?;
-        let target = self.find_target(targets)?;
-        let defects = known_defects(&*target, self.defects.clone().unwrap_or_default())?;
-        let mut draft = recipe::apply(self, &defects)?;
-        draft.target = Some(target.name().to_owned());
-        let has_random_flags = draft.node_flags.is_none();
-        let is_generated = !draft.lists_faults();
-        let waits = WaitKeys {
-            elections: draft.await_elections,
-            recovery: draft.await_recovery,
+/// Validates `draft`, fills in the defaults, and generates the faults unless it lists them.
+///
+/// `fresh_seed` is called only if the draft has no seed.
+///
+/// # Errors
+/// The first invalid setting.
+pub(crate) fn validate(
+    mut draft: Draft,
+    targets: &Targets,
+    fresh_seed: impl FnOnce() -> u64,
+) -> Result<Plan, PlanError> {
+    if let Some(format) = draft.format.filter(|format| *format != FORMAT) {
+        return Err(PlanError::Format(format));
+    }
+    let target = &*resolve_target(&mut draft, targets)?;
+    let defects = known_defects(target, draft.defects.clone().unwrap_or_default())?;
+    let mut draft = recipe::apply(draft, &defects)?;
+
+    let seed = draft.seed.unwrap_or_else(fresh_seed);
+    let node_binary = node_binary(&draft)?;
+    let nodes = nodes::count(&draft, target, seed)?;
+    let workload = WorkloadSelector::new(&draft, target).select()?;
+    clients::inherit_pace(&mut draft, &workload);
+
+    let builder = PlanBuilder {
+        model: draft.model(nodes),
+        draft: &draft,
+        target,
+        seed,
+        nodes,
+        node_binary,
+        defects,
+    };
+    let mut plan = builder.build(workload)?;
+    FaultSupport::new(&plan, target).check_plan()?;
+    FaultDefaults::new(&mut plan, &draft, target).fill();
+    Ok(plan)
+}
+
+/// Returns true if `plan` passes the validation of a plan file.
+pub(crate) fn can_be_run(plan: &Plan, targets: &Targets) -> bool {
+    let draft: Result<Draft, _> = toml::from_str(&plan.to_toml());
+    draft.is_ok_and(|draft| validate(draft, targets, || plan.seed).is_ok())
+}
+
+/// The builder of a plan's sections, with the choices on which several of them depend.
+struct PlanBuilder<'a> {
+    draft: &'a Draft,
+    target: &'a dyn Target,
+    seed: u64,
+    nodes: u16,
+    model: ClusterModel,
+    node_binary: Option<PathBuf>,
+    defects: Vec<String>,
+}
+
+impl PlanBuilder<'_> {
+    fn build(&self, workload: SelectedWorkload) -> Result<Plan, PlanError> {
+        let clients = ClientsBuilder::new(self.draft, &self.model).build(workload)?;
+        let episodes = self.episode_keys()?;
+        let checks = CheckSettings {
+            guarantees: guarantees::resolve(self.draft, &clients)?,
+            level: self.draft.level.clone(),
+            loss_window: self.draft.loss_window,
+            min_rounds: self.draft.min_rounds,
+            min_operations: self.draft.min_operations,
         };
-        let closing = draft.closing_keys();
-        let has_recovery_bound = draft.recovery_bound.is_some();
-        let has_warm_up = draft.warm_up.is_some();
-        let mut plan = draft.fill_defaults(&*target, defects, fresh_seed)?;
-        if is_generated {
-            plan.follow_target(&*target, waits);
-        }
-        plan.set_closing_steps(closing, is_generated);
-        if !has_recovery_bound {
-            plan.allow_for_tcp_backoff(*RECOVERY.end());
-        }
-        if is_generated && !has_warm_up {
-            plan.warm_up_beyond_loss_window(*WARM_UP.end());
-        }
-        if has_random_flags && favors_memory_faults(&plan) {
-            plan.cluster
-                .node_flags
-                .retain(|flag| !target.saves_memory(flag));
-        }
+
+        let mut plan = Plan {
+            format: FORMAT,
+            seed: self.seed,
+            clients,
+            checks,
+            injection: self.injection(&episodes)?,
+            backends: self.backends()?,
+            phases: self.phases()?,
+            cluster: self.cluster()?,
+            // The faults depend on all other sections.
+            faults: Faults::Schedule(FaultPlan::default()),
+        };
+        self.add_faults(&mut plan, episodes)?;
         Ok(plan)
     }
 
-    fn fill_defaults(
-        mut self,
-        target: &dyn Target,
-        defects: Vec<String>,
-        fresh_seed: impl FnOnce() -> u64,
-    ) -> Result<Plan, PlanError> {
-        let seed = self.seed.unwrap_or_else(fresh_seed);
-        let node_binary = self.binary()?;
-        let nodes = self.node_count(target, seed)?;
-        let model = self.model(nodes);
-        let policy = self.fault_policy(&model);
-        // Hand-written faults or steps, and a custom node binary, get no random variation.
-        let is_random = !self.lists_faults() && node_binary.is_none();
-        let clients = self.client_settings(target, &model.topology, policy)?;
-        let episodes = self.take_episodes(&model)?;
-        let random_flags = variation::random_flags(target, seed, is_random);
-        let plan = Plan {
-            format: FORMAT,
-            seed,
-            checks: CheckSettings {
-                guarantees: self.resolve_guarantees(clients.workload)?,
-                level: self.level.clone(),
-                loss_window: self.loss_window,
-                min_rounds: self.min_rounds,
-                min_operations: self.min_operations,
+    /// Returns true if the seed may vary the target's settings. Faults or steps that the user
+    /// wrote, and a custom node binary, may rely on the defaults.
+    fn varies_settings(&self) -> bool {
+        !self.draft.lists_faults() && self.node_binary.is_none()
+    }
+
+    /// Returns the keys of episodes as they are written.
+    fn episode_keys(&self) -> Result<Episodes, PlanError> {
+        let draft = self.draft;
+        // A stored plan no longer needs its themes, which an earlier release checked less strictly.
+        if draft.episode.is_none() {
+            for theme in draft.theme.iter().flatten() {
+                themes::check(theme, &self.model)?;
+            }
+        }
+
+        let fills_time_by_default = draft.time.is_some() && draft.episode.is_none();
+        Ok(Episodes {
+            fills_time: Some(draft.fills_time.unwrap_or(fills_time_by_default)),
+            is_limited: false,
+            must_fail_over: draft.must_fail_over,
+            availability: draft.availability,
+            omitted_themes: draft.omitted_themes.clone().unwrap_or_default(),
+            themes: draft.theme.clone().unwrap_or_default(),
+            list: draft.episode.clone().unwrap_or_default(),
+            possible: FaultPlan::default(),
+        })
+    }
+
+    fn injection(&self, episodes: &Episodes) -> Result<InjectionSettings, PlanError> {
+        let draft = self.draft;
+        Ok(InjectionSettings {
+            nemesis: self.nemesis(&episodes.names())?,
+            timing: FaultTiming {
+                fault_duration: draft.fault_duration,
+                fault_interval: draft.fault_interval,
+                await_elections: draft.await_elections.unwrap_or(false),
+                await_recovery: draft.await_recovery.unwrap_or(false),
             },
-            injection: InjectionSettings {
-                nemesis: self.nemesis(&model, &episodes, policy)?,
-                timing: self.timing(),
-                unsurvivable: self.unsurvivable.unwrap_or(false),
-                excluded_faults: ExcludedFaults::new(),
-                event_obstacle: None,
-                admin_commands: self.admin_commands.unwrap_or(false),
-            },
-            backends: self.backend_settings(target, is_random)?,
-            phases: self.phase_settings(target, self.default_time(&model, policy, target))?,
-            cluster: ClusterSettings {
-                target: target.name().to_owned(),
-                system: self.system.take(),
-                options: self.options.take().unwrap_or_default(),
-                nodes,
-                node_binary,
-                node_flags: self.node_flags.take().unwrap_or(random_flags),
-                defects,
-                promote_after: check_promote_after(self.promote_after)?,
-            },
-            clients,
-            faults: Faults::Schedule(FaultPlan::default()),
+            unsurvivable: draft.unsurvivable.unwrap_or(false),
+            excluded_faults: ExcludedFaults::new(),
+            admin_commands: draft.admin_commands.unwrap_or(false),
+        })
+    }
+
+    /// Returns the requested or the default nemesis. It may name the plan's own `themes`.
+    fn nemesis(&self, themes: &[&str]) -> Result<Nemeses, PlanError> {
+        let needs_nemesis = self.draft.fault_source() == FaultSource::Nemesis;
+        if needs_nemesis
+            && let Some(system) = &self.draft.system
+            && let Some(external) = &system.external
+            && !external.has_commands()
+        {
+            return self.nemesis_without_commands(system, themes);
+        }
+
+        match &self.draft.nemesis {
+            Some(list) => Nemeses::parse(list, &self.model, themes),
+            None if needs_nemesis => Ok(Nemesis::Mixed.into()),
+            None => Ok(Nemesis::None.into()),
+        }
+    }
+
+    /// Returns the nemesis of an external cluster that has no commands for kills, pauses or
+    /// partitions: by default its custom faults, if it has any.
+    fn nemesis_without_commands(
+        &self,
+        system: &Description,
+        themes: &[&str],
+    ) -> Result<Nemeses, PlanError> {
+        let custom_faults = Vec::from_iter(system.faults.keys().map(String::as_str)).join(",");
+        let list = match &self.draft.nemesis {
+            Some(list) => list,
+            None if custom_faults.is_empty() => return Ok(Nemesis::None.into()),
+            None => &custom_faults,
         };
-        faults::add(plan, self, episodes, target)
+
+        let nemesis = Nemeses::parse(list, &self.model, themes)?;
+        if nemesis.is_combined() {
+            return Err(PlanError::Invalid(format!(
+                "nemesis {nemesis} needs fault commands, and target {} has none; add \
+                 [external.ssh] or [external.containers], or omit the nemesis",
+                system.name
+            )));
+        }
+        Ok(nemesis)
     }
 
-    fn client_settings(
-        &mut self,
-        target: &dyn Target,
-        topology: &Topology,
-        policy: FaultPolicy,
-    ) -> Result<ClientSettings, PlanError> {
-        let key_lifetimes = self.key_lifetimes(policy);
-        let (workload, load) = self.select_workload(target, policy)?;
-        let (any_seed, any_worker) = (0, 0);
-        let has_reads = load.read_generator(any_seed, any_worker).is_some();
+    fn backends(&self) -> Result<BackendSettings, PlanError> {
+        let draft = self.draft;
+        let network = draft.network.as_deref().map(BackendPreference::from_str);
+        let disk = draft.disk.as_deref().map(str::parse);
+        // Only a target that syncs its directories survives the strict rule.
+        let default_directories = if self.varies_settings() && self.target.distrusts_disks() {
+            Directories::Strict
+        } else {
+            Directories::default()
+        };
 
-        self.inherit_pace(has_reads);
-        let (op_timeout, full_read_timeout) = self.timeouts()?;
-        let workers = self.workers(workload, has_reads, topology, policy)?;
-        Ok(ClientSettings {
-            workload,
-            has_workload: self.has_workload(),
-            mix: self.mix.clone(),
-            custom: self.custom.clone(),
-            maelstrom: self.maelstrom.clone(),
-            key_lifetimes,
-            rate: within("rate", self.rate.unwrap_or(workers.default_rate()), RATE)?,
-            concurrency: workers.standard,
-            long_timeout_clients: workers.long_timeout,
-            readers: workers.readers,
-            measure: self.measurable(),
-            measured_rate: self.measured_rate,
-            op_timeout,
-            full_read_timeout,
-        })
-    }
-
-    fn backend_settings(
-        &self,
-        target: &dyn Target,
-        is_random: bool,
-    ) -> Result<BackendSettings, PlanError> {
-        let directories = schedule::default_directories(target, is_random);
         Ok(BackendSettings {
-            sandbox: self.sandbox.unwrap_or_default(),
-            network: self.network()?,
-            tcp_backoff: self.tcp_backoff.unwrap_or_default(),
-            disk: self.disk_setting()?,
+            sandbox: draft.sandbox.unwrap_or_default(),
+            network: network.transpose()?.unwrap_or_default(),
+            tcp_backoff: draft.tcp_backoff.unwrap_or_default(),
+            disk: disk
+                .transpose()
+                .map_err(PlanError::Invalid)?
+                .unwrap_or_default(),
             prefers_fuse: false,
-            disk_capacity: self.disk_capacity,
-            directories: self.directories.unwrap_or(directories),
+            disk_capacity: draft.disk_capacity,
+            directories: draft.directories.unwrap_or(default_directories),
+            event_obstacle: None,
         })
     }
 
-    fn phase_settings(
-        &self,
-        target: &dyn Target,
-        default_time: Span,
-    ) -> Result<PhaseSettings, PlanError> {
-        let recovery = self.recovery_bound.unwrap_or(default_recovery(target));
+    fn phases(&self) -> Result<PhaseSettings, PlanError> {
+        let draft = self.draft;
+        let time = draft.time.unwrap_or(self.default_time());
+        let recovery_bound = draft
+            .recovery_bound
+            .unwrap_or(self.default_recovery_bound());
         Ok(PhaseSettings {
-            crash_first_start: self.crash_first_start.unwrap_or(false),
-            time: within("time", self.time.unwrap_or(default_time), TIME)?,
-            warm_up: within("warm_up", self.warm_up(), WARM_UP)?,
-            stop_on_violation: self.stop_on_violation.unwrap_or(false),
-            recovery_bound: within("recovery_bound", recovery, RECOVERY)?,
+            crash_first_start: draft.crash_first_start.unwrap_or(false),
+            time: within("time", time, TIME)?,
+            warm_up: within("warm_up", draft.warm_up(), WARM_UP)?,
+            stop_on_violation: draft.stop_on_violation.unwrap_or(false),
+            recovery_bound: within("recovery_bound", recovery_bound, RECOVERY_BOUND)?,
             closing: ClosingSteps::default(),
         })
     }
 
-    fn network(&self) -> Result<BackendPreference, PlanError> {
-        let network = self.network.as_deref().map(BackendPreference::from_str);
-        Ok(network.transpose()?.unwrap_or_default())
-    }
-
-    /// Returns the timeouts of a standard request and of a full read.
-    fn timeouts(&self) -> Result<(Span, Span), PlanError> {
-        let op_timeout = within(
-            "op_timeout",
-            self.op_timeout.unwrap_or(DEFAULT_TIMEOUT),
-            OP_TIMEOUT,
-        )?;
-        let full_read = self.full_read_timeout.unwrap_or(op_timeout.max(secs(10)));
-        let full_read = within(self.spellings.name(FULL_READ), full_read, FULL_READ_TIMEOUT)?;
-        Ok((op_timeout, full_read))
-    }
-
-    /// Resolves the target: the draft's own description, one of `targets`, or a built-in system.
-    /// For a built-in system, also stores its description in the draft.
-    fn find_target(&mut self, targets: &Targets) -> Result<Arc<dyn Target>, PlanError> {
-        let name = self.target.clone();
-        let embedded = self.system.as_ref().map(|system| system.name.clone());
-        let name = name.or(embedded).unwrap_or_else(|| "raft".to_owned());
-        let options = self.options.clone().unwrap_or_default();
-        if self.system.is_none() {
-            names::exact("target", &name, targets.names())?;
-            self.system = match targets.get(&name) {
-                None => system::built_in(&name),
-                Some(target) => match options.keys().next().cloned() {
-                    None => return Ok(target.clone()),
-                    Some(option) => {
-                        let reason =
-                            format!("target {name} has no options; remove the option {option}");
-                        return Err(PlanError::Invalid(reason));
-                    }
-                },
-            };
+    /// Returns the default length of the main phase.
+    fn default_time(&self) -> Span {
+        if let Some(scenario) = &self.draft.scenario {
+            return Span(scenario.longest(self.target.times().elect)).min(TIME_MAX);
         }
-        let system = self
-            .system
-            .clone()
-            .expect("a target that is not in Rust has a description");
-        let system = System::new(system, &options)
-            .map_err(|source| PlanError::Invalid(format!("target {name}: {source}")))?;
-        Ok(Arc::new(system))
-    }
-
-    /// Returns the default length of the main phase. Each further group adds to it.
-    fn default_time(&self, model: &ClusterModel, policy: FaultPolicy, target: &dyn Target) -> Span {
-        if !policy.is_timed && self.scenario.is_none() {
-            return TIME_MAX;
+        if self.draft.pacing(&self.model) == Pacing::Rounds {
+            return EPISODES_TIME_LIMIT;
         }
-        let further_groups = model.topology.groups().len() as u64 - 1;
-        let generated = secs(30 + 20 * further_groups);
-        let election = target.times().elect;
-        let longest = |scenario: &ScenarioDraft| Span(scenario.longest(election).min(TIME.end().0));
-        self.scenario.as_ref().map_or(generated, longest)
+        let further_groups = self.model.topology.groups().len() as u64 - 1;
+        Span::from_secs(30 + 20 * further_groups)
     }
 
-    fn model(&self, nodes: u16) -> ClusterModel {
-        let model = self.system.as_ref().map(|system| system.model(nodes));
-        model.unwrap_or_else(|| ClusterModel::new(Topology::uniform(nodes)))
+    /// Returns the default recovery bound. It allows a node that restarts at the last heal its full
+    /// restart timeout, and then some time to serve a request.
+    fn default_recovery_bound(&self) -> Span {
+        let request = Duration::from_secs(5);
+        let restart = self
+            .target
+            .times()
+            .serve
+            .min(RECOVERY_BOUND.end().0 - request);
+        Span(restart + request).max(Span::from_secs(15))
     }
 
-    fn binary(&self) -> Result<Option<PathBuf>, PlanError> {
-        match (&self.node_binary, &self.system) {
-            (Some(path), Some(_)) => Err(PlanError::Binary {
-                path: path.clone(),
-                reason: "this target is configured by a target.toml, whose `command` names the \
-                     executable; put your build first in PATH, or edit a copy of the target \
-                     (`ordeal target new DIR --like NAME`)"
-                    .to_owned(),
-            }),
-            (path, _) => path.as_deref().map(resolve_executable).transpose(),
+    fn cluster(&self) -> Result<ClusterSettings, PlanError> {
+        let draft = self.draft;
+        if let Some(after) = draft.promote_after {
+            within("promote_after", after, PROMOTE_AFTER)?;
         }
-    }
+        let node_flags = match &draft.node_flags {
+            Some(flags) => flags.clone(),
+            None if self.varies_settings() => variation::random_flags(self.target, self.seed),
+            None => Vec::new(),
+        };
 
-    fn nemesis(
-        &self,
-        model: &ClusterModel,
-        episodes: &Episodes,
-        policy: FaultPolicy,
-    ) -> Result<Nemeses, PlanError> {
-        let themes = episodes.names();
-        if policy.can_be_generated
-            && let Some(system) = &self.system
-            && let Some(limited) = limited_nemesis(system, self.nemesis.as_deref(), model, &themes)
-        {
-            return limited;
-        }
-        Ok(match &self.nemesis {
-            Some(name) => Nemeses::parse(name, model, &themes)?,
-            None if policy.can_be_generated => Nemesis::Mixed.into(),
-            None => Nemesis::None.into(),
+        Ok(ClusterSettings {
+            target: self.target.name().to_owned(),
+            system: draft.system.clone(),
+            options: draft.options.clone().unwrap_or_default(),
+            nodes: self.nodes,
+            node_binary: self.node_binary.clone(),
+            node_flags,
+            defects: self.defects.clone(),
+            promote_after: draft.promote_after,
         })
     }
 
-    fn check_format(&self) -> Result<(), PlanError> {
-        match self.format.filter(|format| *format != FORMAT) {
-            Some(format) => Err(PlanError::Format(format)),
-            None => Ok(()),
+    /// Gives `plan` the faults that the draft lists, or else generated ones.
+    fn add_faults(&self, plan: &mut Plan, episodes: Episodes) -> Result<(), PlanError> {
+        let draft = self.draft;
+        let fault_tables = draft.fault.as_ref().map_or(0, Vec::len);
+        let stored_exclusions = draft.excluded_faults.clone().unwrap_or_default();
+
+        if !episodes.list.is_empty() {
+            if fault_tables > 0 || draft.scenario.is_some() {
+                let message = "a plan with [[episode]] tables cannot also have [[fault]] tables or \
+                               a [scenario]; remove one of them";
+                return Err(PlanError::Invalid(message.to_owned()));
+            }
+            let episodes = episodes.checked(&plan.cluster.model(), plan.injection.unsurvivable)?;
+            plan.faults = Faults::Episodes(episodes);
+            plan.injection.excluded_faults = stored_exclusions;
+        } else if let Some(scenario) = &draft.scenario {
+            plan.faults = Faults::Scenario(scenario.check(plan, fault_tables)?);
+        } else if let Some(written) = &draft.fault {
+            let schedule = parse_schedule(written, &plan.cluster.model())?;
+            check_schedule(&schedule, plan)?;
+            plan.faults = Faults::Schedule(schedule);
+            plan.injection.excluded_faults = stored_exclusions;
+        } else {
+            FaultGenerator::new(plan, self.target).generate(episodes)?;
         }
+        Ok(())
     }
 }
 
-/// Returns true if `plan` does without the random flags that could leave its memory faults without
-/// effect. Every default plan has such a fault, so there the flags take precedence.
-fn favors_memory_faults(plan: &Plan) -> bool {
-    let is_default = plan.injection.nemesis == Nemesis::Mixed && !plan.faults.episodes().is_empty();
-    let has_memory_fault = plan
-        .possible_faults()
-        .classes()
-        .contains(&FaultKind::Memory);
-    has_memory_fault && !is_default
+/// Parses the `[[fault]]` tables of a plan file.
+fn parse_schedule(
+    written: &[ScheduledFault<String>],
+    model: &ClusterModel,
+) -> Result<FaultPlan, PlanError> {
+    let mut faults = Vec::new();
+    for planned in written {
+        let invalid = |problem| PlanError::Invalid(format!("fault {}: {problem}", planned.id));
+        let fault = model.parse(&planned.fault).map_err(invalid)?;
+        faults.push(planned.with(fault));
+    }
+    Ok(FaultPlan { faults })
 }
 
-fn check_promote_after(after: Option<Span>) -> Result<Option<Span>, PlanError> {
-    after
-        .map(|after| within("promote_after", after, PROMOTE_AFTER))
-        .transpose()
-}
+/// Resolves the target: the draft's own description, one of `targets`, or a built-in system. For a
+/// built-in system, also stores its description in the draft.
+fn resolve_target(draft: &mut Draft, targets: &Targets) -> Result<Arc<dyn Target>, PlanError> {
+    let described_name = draft.system.as_ref().map(|system| system.name.clone());
+    let name = draft.target.clone().or(described_name);
+    let name = name.unwrap_or_else(|| "raft".to_owned());
+    let options = draft.options.clone().unwrap_or_default();
 
-/// Returns the default recovery bound. It allows a node that restarts at the last heal its full
-/// restart timeout, plus 5 s to serve a request.
-fn default_recovery(target: &dyn Target) -> Span {
-    let serve = target.times().serve.min(RECOVERY.end().0 - secs(5).0);
-    secs(15).max(Span(serve + secs(5).0))
-}
+    if draft.system.is_none() {
+        names::exact("target", &name, targets.names())?;
+        if let Some(target) = targets.get(&name) {
+            if let Some(option) = options.keys().next() {
+                let reason = format!("target {name} has no options; remove the option {option}");
+                return Err(PlanError::Invalid(reason));
+            }
+            return Ok(target.clone());
+        }
+        draft.system = system::built_in(&name);
+    }
 
-const fn secs(count: u64) -> Span {
-    Span::from_secs(count)
+    let description = draft.system.clone();
+    let description = description.expect("a target that is not in Rust has a description");
+    let system = System::new(description, &options)
+        .map_err(|source| PlanError::Invalid(format!("target {name}: {source}")))?;
+    Ok(Arc::new(system))
 }
 
 /// Removes duplicates from `defects`, and checks that the target has all of them.
@@ -347,22 +389,33 @@ fn known_defects(target: &dyn Target, mut defects: Vec<String>) -> Result<Vec<St
     Ok(defects)
 }
 
-/// Checks that `path` is executable and makes it absolute, because nodes run in other directories.
-fn resolve_executable(path: &Path) -> Result<PathBuf, PlanError> {
-    use std::os::unix::fs::PermissionsExt;
+/// Returns the executable that replaces the bundled node, if the draft names one.
+fn node_binary(draft: &Draft) -> Result<Option<PathBuf>, PlanError> {
+    let Some(path) = &draft.node_binary else {
+        return Ok(None);
+    };
     let unusable = |reason: String| PlanError::Binary {
-        path: path.to_owned(),
+        path: path.clone(),
         reason,
     };
-    let metadata = path
-        .metadata()
-        .map_err(|error| unusable(error.to_string()))?;
+
+    if draft.system.is_some() {
+        let reason = "this target is configured by a target.toml, whose `command` names the \
+                      executable; put your build first in PATH, or edit a copy of the target \
+                      (`ordeal target new DIR --like NAME`)";
+        return Err(unusable(reason.to_owned()));
+    }
+    resolve_executable(path).map(Some).map_err(unusable)
+}
+
+/// Checks that `path` is executable and makes it absolute, because nodes run in other directories.
+fn resolve_executable(path: &Path) -> Result<PathBuf, String> {
+    let metadata = path.metadata().map_err(|error| error.to_string())?;
     if !metadata.is_file() {
-        return Err(unusable("it is not a file".into()));
+        return Err("it is not a file".to_owned());
     }
     if metadata.permissions().mode() & 0o111 == 0 {
-        return Err(unusable("it is not executable".into()));
+        return Err("it is not executable".to_owned());
     }
-    path.canonicalize()
-        .map_err(|error| unusable(error.to_string()))
+    path.canonicalize().map_err(|error| error.to_string())
 }

@@ -11,31 +11,28 @@
 //! In episodes, none pauses, and half have the short timeout. A quarter of the readers then have
 //! the long one, because the others never see a response from a slow node.
 
-use super::draft::LONG_TIMEOUT_CLIENTS;
-use super::error::within;
-use super::faults::FaultPolicy;
-use super::{Draft, Plan, PlanError};
+use super::Plan;
+use super::capabilities::Capabilities;
+use super::clients::ClientSettings;
+use super::cluster::ClusterSettings;
+use super::faults::{FaultSource, Faults, Pacing};
 use ordeal_checker::history::Outcome;
-use ordeal_nemesis::internal::Topology;
-use ordeal_workloads::set::WORKERS_MAX;
 use ordeal_workloads::workload::{Generator, Workload};
 use ordeal_workloads::{Request, WorkloadName};
 use serde_json::Value;
+use std::ops::Range;
 use std::time::Duration;
 
 /// The timeout of a long-timeout worker, as a multiple of the standard timeout.
 const LONG_TIMEOUT_FACTOR: u32 = 6;
-/// The default number of long-timeout workers per node. They model the many clients of a real
-/// system that rarely send a request, and their writes accumulate in the log of an isolated leader.
-const LONG_TIMEOUT_WORKERS_PER_NODE: u32 = 5;
 /// The default number of readers per node in episodes, of which one has the long timeout. A deposed
 /// leader serves stale reads for a short time only.
-const EPISODE_READERS_PER_NODE: u32 = 4;
+pub(super) const EPISODE_READERS_PER_NODE: u32 = 4;
 /// Readers and short-timeout workers give up sooner than other workers: their timeout is the
 /// standard timeout divided by this value.
 const SHORT_TIMEOUT_DIVISOR: u32 = 4;
 /// One in this many standard workers pauses between bursts, and another one has a short timeout.
-/// [`Plan::special_role_counts`] has the conditions under which each role is used.
+/// [`Workers::special_roles`] has the conditions under which each role is used.
 const WORKERS_PER_SPECIAL_ROLE: u32 = 5;
 /// The default request rate of a standard worker, in operations per second.
 const DEFAULT_RATE: u32 = 20;
@@ -149,7 +146,8 @@ impl Worker {
 
     /// Returns the mean time between two requests of this worker.
     pub(crate) fn mean_gap(&self, plan: &Plan) -> Duration {
-        let part = f64::from(self.role.share()) / f64::from(plan.worker_counts().shares());
+        let all_shares = WorkerCounts::of(&plan.clients).shares();
+        let part = f64::from(self.role.share()) / f64::from(all_shares);
         Duration::from_secs_f64(1.0 / (part * f64::from(plan.clients.rate)))
     }
 
@@ -162,7 +160,7 @@ impl Worker {
     /// long-timeout workers do, and only at the default rate, so that an explicit rate is
     /// respected.
     pub(crate) fn starts_bursts_unpaced(&self, plan: &Plan) -> bool {
-        self.role == Role::LongTimeout && plan.has_default_rate()
+        self.role == Role::LongTimeout && has_default_rate(&plan.clients)
     }
 
     /// Returns true if the worker only reads. It skips the requests that fell due while it was
@@ -181,6 +179,14 @@ pub(super) struct WorkerCounts {
 }
 
 impl WorkerCounts {
+    fn of(clients: &ClientSettings) -> Self {
+        WorkerCounts {
+            standard: clients.concurrency,
+            long_timeout: clients.long_timeout_clients,
+            readers: clients.readers,
+        }
+    }
+
     /// Returns the sum of the relative request rates of the workers.
     fn shares(self) -> u32 {
         Role::Standard.share() * self.standard
@@ -194,177 +200,127 @@ impl WorkerCounts {
     }
 }
 
-impl Plan {
-    /// Returns the total number of workers.
-    pub(crate) fn workers(&self) -> u32 {
-        self.clients.concurrency + self.clients.long_timeout_clients + self.clients.readers
+/// Returns true unless the user or the target set a rate, which bursts must then respect.
+pub(super) fn has_default_rate(clients: &ClientSettings) -> bool {
+    clients.rate == WorkerCounts::of(clients).default_rate()
+}
+
+/// All workers of a plan. They are numbered in this order: standard workers, long-timeout workers
+/// and readers.
+#[derive(Clone, Copy)]
+pub(crate) struct Workers<'a> {
+    clients: &'a ClientSettings,
+    cluster: &'a ClusterSettings,
+    faults: &'a Faults,
+}
+
+/// The numbers of standard workers that have a special role.
+struct SpecialRoles {
+    bursty: u32,
+    short_timeout: u32,
+}
+
+impl<'a> Workers<'a> {
+    pub(crate) fn of(plan: &'a Plan) -> Self {
+        Workers {
+            clients: &plan.clients,
+            cluster: &plan.cluster,
+            faults: &plan.faults,
+        }
+    }
+
+    /// Returns the workers. Standard workers, long-timeout workers and readers are each assigned to
+    /// nodes round-robin.
+    pub(crate) fn iter(self) -> impl Iterator<Item = Worker> + use<> {
+        let nodes = usize::from(self.cluster.topology().serving_count());
+        let capabilities = Capabilities::of(self.cluster, self.clients);
+        // Only built-in operations can be rewritten.
+        let has_cas = capabilities.has_cas || !capabilities.has_built_in_operations;
+        let has_large_values = self.faults.source() == FaultSource::Nemesis;
+
+        let mut workers = Vec::new();
+        let mut number = 0;
+        let mut add = |role, indexes: Range<u32>, deadline| {
+            for index in indexes {
+                let node = index as usize % nodes;
+                workers.push(Worker {
+                    number,
+                    node,
+                    deadline,
+                    role,
+                    has_cas,
+                    has_large_values,
+                });
+                number += 1;
+            }
+        };
+
+        let counts = WorkerCounts::of(self.clients);
+        let timeout = self.clients.op_timeout.0;
+        let short = timeout / SHORT_TIMEOUT_DIVISOR;
+        let long = timeout * LONG_TIMEOUT_FACTOR;
+
+        let special = self.special_roles();
+        let first_short = counts.standard - special.short_timeout;
+        let first_bursty = first_short - special.bursty;
+        add(Role::Standard, 0..first_bursty, timeout);
+        add(Role::Bursty, first_bursty..first_short, timeout);
+        add(Role::ShortTimeout, first_short..counts.standard, short);
+
+        add(Role::LongTimeout, 0..counts.long_timeout, long);
+
+        let short_readers = self.short_timeout_readers();
+        add(Role::Reader, 0..short_readers, short);
+        add(Role::Reader, short_readers..counts.readers, long);
+        workers.into_iter()
     }
 
     /// Returns the number of concurrent logical processes: the workers, plus one harness process
     /// per node. A process that is retired is succeeded by the one whose ID is higher by this
     /// number.
-    pub(crate) fn process_stride(&self) -> u64 {
-        u64::from(self.workers()) + u64::from(self.cluster.nodes)
+    pub(crate) fn process_stride(self) -> u64 {
+        u64::from(self.clients.worker_count()) + u64::from(self.cluster.nodes)
     }
 
-    /// Returns true unless the user or the target set a rate, which bursts must then respect.
-    pub(super) fn has_default_rate(&self) -> bool {
-        self.clients.rate == self.worker_counts().default_rate()
-    }
-
-    /// Returns true if the faults set the pace. A rate that the user chose takes precedence.
-    pub(crate) fn is_paced_by_faults(&self) -> bool {
-        let declared = self.cluster.system.as_ref().and_then(|system| system.rate);
-        let is_declared = declared.is_some_and(|rate| self.clients.rate == u32::from(rate.get()));
-        let is_measured = self.clients.measured_rate == Some(self.clients.rate);
-        self.faults.policy().sets_pace && (is_declared || is_measured || self.has_default_rate())
-    }
-
-    fn worker_counts(&self) -> WorkerCounts {
-        WorkerCounts {
-            standard: self.clients.concurrency,
-            long_timeout: self.clients.long_timeout_clients,
-            readers: self.clients.readers,
-        }
-    }
-
-    /// Returns true if the worker with index `worker` has a short timeout.
-    pub(crate) fn has_short_timeout(&self, worker: u64) -> bool {
-        let (_, short_timeout_count) = self.special_role_counts();
-        let standard = self.clients.concurrency;
-        let short_timeout = standard - short_timeout_count..standard;
-        let first_reader = self.clients.concurrency + self.clients.long_timeout_clients;
+    /// Returns true if the worker with this `number` has a short timeout.
+    pub(crate) fn has_short_timeout(self, number: u64) -> bool {
+        let counts = WorkerCounts::of(self.clients);
+        let standard = counts.standard - self.special_roles().short_timeout..counts.standard;
+        let first_reader = counts.standard + counts.long_timeout;
         let readers = first_reader..first_reader + self.short_timeout_readers();
-        u32::try_from(worker)
-            .is_ok_and(|index| short_timeout.contains(&index) || readers.contains(&index))
+        u32::try_from(number)
+            .is_ok_and(|number| standard.contains(&number) || readers.contains(&number))
     }
 
-    fn short_timeout_readers(&self) -> u32 {
-        if self.faults.policy().has_brief_faults {
-            self.clients.readers - self.clients.readers / EPISODE_READERS_PER_NODE
-        } else {
-            self.clients.readers
+    fn short_timeout_readers(self) -> u32 {
+        let readers = self.clients.readers;
+        match self.faults.pacing() {
+            Pacing::Rounds => readers - readers / EPISODE_READERS_PER_NODE,
+            Pacing::Clock | Pacing::Steps => readers,
         }
     }
 
-    /// Returns how many standard workers pause between bursts, and how many have a short timeout.
-    fn special_role_counts(&self) -> (u32, u32) {
-        // A brief fault is over before a worker with the full timeout gives up on the old leader.
-        if self.faults.policy().has_brief_faults && self.clients.long_timeout_clients > 0 {
-            return (0, self.clients.concurrency / 2);
+    fn special_roles(self) -> SpecialRoles {
+        let counts = WorkerCounts::of(self.clients);
+        if counts.long_timeout == 0 {
+            return SpecialRoles {
+                bursty: 0,
+                short_timeout: 0,
+            };
         }
-        let count = match self.clients.long_timeout_clients {
-            0 => 0,
-            _ => self.clients.concurrency / WORKERS_PER_SPECIAL_ROLE,
-        };
-        (count, if self.clients.readers == 0 { count } else { 0 })
-    }
-
-    /// Returns all workers. Standard workers, long-timeout workers and readers are each assigned to
-    /// nodes round-robin.
-    pub(crate) fn each_worker(&self) -> impl Iterator<Item = Worker> {
-        let nodes = usize::from(self.topology().serving_count());
-        let timeout = self.clients.op_timeout.0;
-        let capabilities = self.capabilities();
-        // Only built-in operations can be rewritten.
-        let has_cas = capabilities.has_cas || !capabilities.has_built_in_operations;
-        let has_large_values = self.faults.policy().has_varied_load;
-        let (bursty, short_timeout) = self.special_role_counts();
-        let first_short = self.clients.concurrency - short_timeout;
-        let kinds = [
-            (Role::Standard, 0..first_short - bursty, timeout),
-            (Role::Bursty, first_short - bursty..first_short, timeout),
-            (
-                Role::ShortTimeout,
-                first_short..self.clients.concurrency,
-                timeout / SHORT_TIMEOUT_DIVISOR,
-            ),
-            (
-                Role::LongTimeout,
-                0..self.clients.long_timeout_clients,
-                timeout * LONG_TIMEOUT_FACTOR,
-            ),
-            (
-                Role::Reader,
-                0..self.short_timeout_readers(),
-                timeout / SHORT_TIMEOUT_DIVISOR,
-            ),
-            (
-                Role::Reader,
-                self.short_timeout_readers()..self.clients.readers,
-                timeout * LONG_TIMEOUT_FACTOR,
-            ),
-        ];
-        let all = kinds
-            .into_iter()
-            .flat_map(move |(role, indexes, deadline)| {
-                indexes.map(move |index| (role, index as usize % nodes, deadline))
-            });
-        (0..)
-            .zip(all)
-            .map(move |(number, (role, node, deadline))| Worker {
-                number,
-                node,
-                deadline,
-                role,
-                has_cas,
-                has_large_values,
-            })
-    }
-}
-
-impl Draft {
-    /// Returns the numbers of standard workers, long-timeout workers and readers. The last two
-    /// default to 0 in a scenario, and if `concurrency` is set, as it is in every stored plan.
-    pub(super) fn workers(
-        &self,
-        workload: WorkloadName,
-        has_reads: bool,
-        topology: &Topology,
-        policy: FaultPolicy,
-    ) -> Result<WorkerCounts, PlanError> {
-        // Some worker must write. For test commands, `concurrency` is the only count that applies.
-        let has_test_commands = self
-            .system
-            .as_ref()
-            .is_some_and(|system| system.test_commands);
-        let has_other_writers = self.long_timeout_clients.unwrap_or(0) > 0 && !has_test_commands;
-        let least = u32::from(!has_other_writers);
-        let concurrency = within(
-            "concurrency",
-            self.concurrency.unwrap_or(10),
-            least..=WORKERS_MAX,
-        )?;
-        let omits_extras = self.concurrency.is_some() || !policy.has_varied_load;
-        let nodes = u32::from(topology.serving_count());
-        let nodes_with_extras = if omits_extras { 0 } else { nodes };
-
-        let allowed = 0..=WORKERS_MAX - concurrency;
-        let long_timeout = within(
-            self.spellings.name(LONG_TIMEOUT_CLIENTS),
-            self.long_timeout_clients
-                .unwrap_or((LONG_TIMEOUT_WORKERS_PER_NODE * nodes_with_extras).min(*allowed.end())),
-            allowed,
-        )?;
-        let allowed = 0..=WORKERS_MAX - concurrency - long_timeout;
-        let readers_per_node = match (has_reads, policy.has_brief_faults) {
-            (false, _) => 0,
-            (true, false) => 1,
-            (true, true) => EPISODE_READERS_PER_NODE,
-        };
-        let default = (readers_per_node * nodes_with_extras).min(*allowed.end());
-        let readers = within("readers", self.readers.unwrap_or(default), allowed)?;
-        if readers > 0 && !has_reads {
-            return Err(PlanError::Invalid(format!(
-                "readers must be 0, got {readers}: workload {workload} has no reads before its \
-                 final phase"
-            )));
+        // A round's fault is over before a worker with the full timeout gives up on the old leader.
+        if self.faults.pacing() == Pacing::Rounds {
+            return SpecialRoles {
+                bursty: 0,
+                short_timeout: counts.standard / 2,
+            };
         }
-        Ok(WorkerCounts {
-            standard: concurrency,
-            long_timeout,
-            readers,
-        })
+
+        let per_role = counts.standard / WORKERS_PER_SPECIAL_ROLE;
+        SpecialRoles {
+            bursty: per_role,
+            short_timeout: if counts.readers == 0 { per_role } else { 0 },
+        }
     }
 }
 
@@ -381,14 +337,18 @@ mod tests {
         for (workload, nemesis, pausing) in cases {
             let plan = plan(&format!("workload = '{workload}'; nemesis = '{nemesis}'")).unwrap();
             let short = plan.clients.op_timeout.0 / SHORT_TIMEOUT_DIVISOR;
-            let short_timeout = plan.each_worker().filter(|worker| worker.deadline == short);
+            let short_timeout = Workers::of(&plan)
+                .iter()
+                .filter(|worker| worker.deadline == short);
             let short_timeout: Vec<u64> =
                 short_timeout.map(|worker| worker.number.into()).collect();
             assert!(short_timeout.len() >= 2, "{workload}");
-            let reported =
-                (0..u64::from(plan.workers())).filter(|worker| plan.has_short_timeout(*worker));
+            let reported = (0..u64::from(plan.clients.worker_count()))
+                .filter(|worker| Workers::of(&plan).has_short_timeout(*worker));
             assert_eq!(reported.collect::<Vec<_>>(), short_timeout, "{workload}");
-            let bursty = plan.each_worker().filter(Worker::pauses_between_bursts);
+            let bursty = Workers::of(&plan)
+                .iter()
+                .filter(Worker::pauses_between_bursts);
             assert_eq!(bursty.count(), pausing, "{workload}");
         }
         let explicit = plan("workload = 'set'; nemesis = 'mixed'; concurrency = 10").unwrap();
@@ -400,7 +360,7 @@ mod tests {
     fn only_episodes_give_each_node_a_reader_with_the_long_timeout() {
         for (nemesis, expected) in [("mixed", &[0, 1, 2][..]), ("swarm", &[])] {
             let plan = plan(&format!("nemesis = '{nemesis}'; nodes = 3")).unwrap();
-            let readers = plan.each_worker().filter(Worker::is_reader);
+            let readers = Workers::of(&plan).iter().filter(Worker::is_reader);
             let slow = readers.filter(|reader| reader.deadline > plan.clients.op_timeout.0);
             assert_eq!(Vec::from_iter(slow.map(|reader| reader.node)), expected);
         }

@@ -13,7 +13,9 @@ pub(crate) use text::{line, text};
 
 use super::findings::listed_briefly;
 use super::sentence::title;
-use crate::campaign::{CaseOutcome, Group, SettingCoverage, State, StoredCampaign, Summary, Trend};
+use crate::campaign::{
+    CaseOutcome, ExcuseCount, Group, SettingCoverage, State, StoredCampaign, Summary, Trend,
+};
 use crate::finding::known::{Date, KnownEntry};
 use crate::finding::signature::Signature;
 use crate::output::shell::shell_quote;
@@ -195,7 +197,7 @@ impl<'a> CampaignView<'a> {
             lines.push(("never reached", descriptions.join(", ")));
         }
 
-        for (excuse, (failures, runs)) in self.summary.excuses() {
+        for (excuse, ExcuseCount { failures, runs }) in self.summary.excuses() {
             let (failures, runs) = (counted(failures, "failure"), counted(runs, "run"));
             lines.push(("not counted", format!("{failures} in {runs} ({excuse})")));
         }

@@ -9,7 +9,7 @@
 //! only the workload that showed the bug.
 
 use crate::config::span::Span;
-use crate::plan::{ClosingSteps, Plan};
+use crate::plan::{ClosingSteps, Plan, Variants, can_be_run};
 use crate::target::Targets;
 use crate::time::clock::nanos;
 use ordeal_nemesis::internal::{Episode, EpisodeRecord, RoundRecord};
@@ -29,74 +29,89 @@ const RATE_PER_CLIENT_MAX: u32 = 40;
 pub(crate) struct Suspect {
     /// The id of its cause, or else those of its candidates.
     pub(crate) faults: Vec<u32>,
-    /// The time at which it came about, in nanoseconds.
+    /// The time at which it occurred, in nanoseconds.
     pub(crate) time_ns: u64,
     /// The workload that showed it.
     pub(crate) workload: Option<String>,
 }
 
-/// The round in which an incident came about.
+/// A plan from which shrinking may start.
+#[derive(Debug)]
+pub(crate) struct Start {
+    /// A description for the progress output.
+    pub(crate) label: String,
+    pub(crate) plan: Plan,
+}
+
+/// The round in which an incident occurred.
 struct Location<'a> {
     suspect: &'a Suspect,
     episode: &'a EpisodeRecord,
     round: usize,
 }
 
-/// Returns the plans to try, the smallest first, each with a description. The last is `plan`
-/// itself. `played` has its episodes as they ran.
+/// Returns the plans to try, the smallest first. The last is `plan` itself. `played` has its
+/// episodes as they ran.
 pub(crate) fn promising_plans(
     plan: &Plan,
     played: &[EpisodeRecord],
     suspects: &[Suspect],
     targets: &Targets,
-) -> Vec<(String, Plan)> {
-    let mut plans = Vec::new();
-    let unprovoked = suspects.iter().find(|it| it.faults.is_empty());
-    if let Some(suspect) = unprovoked.filter(|_| !played.is_empty()) {
-        let quiet = on_workload_of(suspect, plan.without_faults(REPEATED_FOR));
-        plans.push(("no faults".to_owned(), Some(quiet)));
+) -> Vec<Start> {
+    let mut starts: Vec<Start> = Vec::new();
+    let mut add = |label: String, candidate: Option<Plan>| {
+        if let Some(plan) = candidate
+            && can_be_run(&plan, targets)
+            && starts.iter().all(|other| other.plan != plan)
+        {
+            starts.push(Start { label, plan });
+        }
+    };
+
+    let unprovoked = suspects.iter().find(|suspect| suspect.faults.is_empty());
+    if let Some(suspect) = unprovoked
+        && !played.is_empty()
+    {
+        let quiet = on_workload_of(suspect, Variants::of(plan).without_faults(REPEATED_FOR));
+        add("no faults".to_owned(), Some(quiet));
     }
 
     let locations = locations(suspects, played);
     for (index, location) in locations.iter().enumerate() {
-        let alone = location.repeated(plan, location.round..=location.round);
         let label = format!("round {} of {}", location.round + 1, location.episode.theme);
-        plans.push((
+        let alone = location.repeated(plan, location.round..=location.round);
+        add(
             format!("{label}, with few clients"),
             alone.map(with_few_clients),
-        ));
+        );
 
         if index == 0 {
             let widened = location.repeated(plan, location.window());
-            plans.push((format!("{label} and its window, with all clients"), widened));
+            add(format!("{label} and its window, with all clients"), widened);
         }
     }
 
     if let Some(Location { episode, .. }) = locations.first() {
-        let alone = plan.with_only_episode(episode.number);
+        let alone = Variants::of(plan).with_only_episode(episode.number);
         let shorter = alone.as_ref().and_then(without_unplayed_rounds);
         let candidate = shorter.or(alone.filter(|_| played.len() > 1));
-        plans.push((format!("the episode {}", episode.theme), candidate));
+        add(format!("the episode {}", episode.theme), candidate);
     }
 
-    let mut distinct: Vec<(String, Plan)> = Vec::new();
-    for (label, candidate) in plans {
-        if let Some(candidate) = candidate
-            && candidate.can_be_run(targets)
-            && distinct.iter().all(|(_, other)| *other != candidate)
-        {
-            distinct.push((label, candidate));
-        }
-    }
-    distinct.push(("the original plan".to_owned(), plan.clone()));
-    distinct
+    starts.push(Start {
+        label: "the original plan".to_owned(),
+        plan: plan.clone(),
+    });
+    starts
 }
 
 /// Returns `plan` with its episodes repeated once more, if it has any.
 pub(crate) fn played_twice(plan: &Plan) -> Option<Plan> {
     match plan.faults.episodes() {
         [] => None,
-        episodes => plan.with_episodes([episodes, episodes].concat()),
+        episodes => Variants::of(plan)
+            .with_episodes([episodes, episodes].concat())
+            .ok(),
     }
 }
 
@@ -106,7 +121,7 @@ fn without_unplayed_rounds(alone: &Plan) -> Option<Plan> {
     let mut episode = alone.faults.episodes().first()?.clone();
     let first_unplayed = episode.rounds.iter().position(|it| it.terms.is_some())?;
     episode.rounds.truncate(first_unplayed);
-    alone.with_episodes(vec![episode])
+    Variants::of(alone).with_episodes(vec![episode]).ok()
 }
 
 /// Returns the first few different rounds of `suspects`.
@@ -133,27 +148,32 @@ impl<'a> Location<'a> {
     /// Returns the round that is nearest to the time of `suspect`, preferably one with its faults.
     fn of(suspect: &'a Suspect, played: &'a [EpisodeRecord]) -> Option<Self> {
         let all = played.iter().flat_map(|episode| {
-            let numbered = episode.rounds.iter().enumerate();
-            numbered.map(move |(index, round)| (episode, index, round))
+            (0..episode.rounds.len()).map(move |round| Location {
+                suspect,
+                episode,
+                round,
+            })
         });
-        let started = all.filter(|(.., round)| !round.faults.is_empty());
+        let started = all.filter(|location| !location.record().faults.is_empty());
 
-        let (episode, round, _) = started.min_by_key(|(.., round)| {
-            let until_start = round.start_ns.saturating_sub(suspect.time_ns);
-            let since_end = suspect.time_ns.saturating_sub(round.end_ns);
-            (!suspect.has_fault_in(round), until_start.max(since_end))
-        })?;
-        Some(Location {
-            suspect,
-            episode,
-            round,
+        started.min_by_key(|location| {
+            let round = location.record();
+            let lacks_suspect_fault = !suspect.has_fault_in(round);
+            let until_start_ns = round.start_ns.saturating_sub(suspect.time_ns);
+            let since_end_ns = suspect.time_ns.saturating_sub(round.end_ns);
+            (lacks_suspect_fault, until_start_ns.max(since_end_ns))
         })
+    }
+
+    fn record(&self) -> &RoundRecord {
+        &self.episode.rounds[self.round]
     }
 
     /// Returns the round, and those of its two neighbors that have faults of the incident.
     fn window(&self) -> RangeInclusive<usize> {
         let is_included = |index: &usize| {
-            (self.episode.rounds.get(*index)).is_some_and(|it| self.suspect.has_fault_in(it))
+            let round = self.episode.rounds.get(*index);
+            round.is_some_and(|round| self.suspect.has_fault_in(round))
         };
         let first = self.round.checked_sub(1).filter(is_included);
         let last = Some(self.round + 1).filter(is_included);
@@ -163,34 +183,34 @@ impl<'a> Location<'a> {
     /// Returns a plan that repeats `rounds`, with the previous one if they need it. Each repetition
     /// is an episode, and so has fresh keys.
     fn repeated(&self, plan: &Plan, rounds: RangeInclusive<usize>) -> Option<Plan> {
-        let mut alone = plan.with_only_episode(self.episode.number)?;
+        let mut alone = Variants::of(plan).with_only_episode(self.episode.number)?;
         alone.phases.closing = ClosingSteps::default();
         let original = alone.faults.episodes().first()?.clone();
         let focused = on_workload_of(self.suspect, alone);
 
         let (first, last) = rounds.into_inner();
-        [first, first.saturating_sub(1)]
-            .into_iter()
-            .find_map(|first| {
-                let mut episode = Episode {
-                    rounds: original.rounds.get(first..=last)?.to_vec(),
-                    ..original.clone()
-                };
-                episode
-                    .workloads
-                    .retain(|_| focused.clients.workload.is_mix());
+        let repeat_from = |first: usize| {
+            let mut episode = Episode {
+                rounds: original.rounds.get(first..=last)?.to_vec(),
+                ..original.clone()
+            };
+            if !focused.clients.workload.is_mix() {
+                episode.workloads.clear();
+            }
 
-                let played = &self.episode.rounds;
-                let took_ns = played[last].end_ns.saturating_sub(played[first].start_ns);
-                let times = (nanos(REPEATED_FOR.0) / took_ns.max(1)).clamp(1, REPETITIONS_MAX);
-                focused.with_episodes((0..times).map(|_| episode.clone()).collect())
-            })
+            let played = &self.episode.rounds;
+            let took_ns = played[last].end_ns.saturating_sub(played[first].start_ns);
+            let times = (nanos(REPEATED_FOR.0) / took_ns.max(1)).clamp(1, REPETITIONS_MAX);
+            let episodes = (0..times).map(|_| episode.clone()).collect();
+            Variants::of(&focused).with_episodes(episodes).ok()
+        };
+        repeat_from(first).or_else(|| repeat_from(first.saturating_sub(1)))
     }
 }
 
 /// Replaces the mix of `plan` by the workload of `suspect`, which also shortens the final reads.
 fn on_workload_of(suspect: &Suspect, mut plan: Plan) -> Plan {
-    let mut components = plan.components().into_iter();
+    let mut components = plan.clients.components().into_iter();
     let own = components.find(|it| Some(it.as_str()) == suspect.workload.as_deref());
 
     if let Some(workload) = own.filter(|_| plan.clients.workload.is_mix()) {
@@ -206,9 +226,9 @@ fn on_workload_of(suspect: &Suspect, mut plan: Plan) -> Plan {
     plan
 }
 
-/// Leaves each node that serves clients one client of each sort.
+/// Keeps at most one client of each role for each node that serves requests.
 fn with_few_clients(mut plan: Plan) -> Plan {
-    let serving = u32::from(plan.topology().serving_count());
+    let serving = u32::from(plan.cluster.topology().serving_count());
     let clients = &mut plan.clients;
     for count in [
         &mut clients.concurrency,
@@ -218,7 +238,8 @@ fn with_few_clients(mut plan: Plan) -> Plan {
         *count = serving.min(*count);
     }
 
-    plan.clients.rate = (plan.clients.rate).min(RATE_PER_CLIENT_MAX * plan.workers().max(1));
+    let rate_max = RATE_PER_CLIENT_MAX * clients.worker_count().max(1);
+    clients.rate = clients.rate.min(rate_max);
     plan
 }
 
@@ -241,15 +262,15 @@ mod tests {
     #[test]
     fn every_workload_of_a_mix_can_run_alone() {
         let mix = plan("nodes = 3").unwrap();
-        for workload in mix.components() {
+        for workload in mix.clients.components() {
             let suspect = Suspect {
                 faults: Vec::new(),
                 time_ns: 0,
                 workload: Some(workload.to_string()),
             };
-            let alone = on_workload_of(&suspect, mix.without_faults(REPEATED_FOR));
+            let alone = on_workload_of(&suspect, Variants::of(&mix).without_faults(REPEATED_FOR));
             assert_eq!(alone.clients.workload, workload);
-            assert!(alone.can_be_run(&Targets::default()), "{workload}");
+            assert!(can_be_run(&alone, &Targets::default()), "{workload}");
         }
     }
 
@@ -280,7 +301,8 @@ mod tests {
         // Both have the same round, but the window of the first also has the one before.
         let suspects = [suspect(&[3, 4], 13), suspect(&[4], 99)];
         let plans = promising_plans(&plan, &played, &suspects, &Targets::default());
-        let [(_, small), (_, wider), (_, alone), (_, whole)] = &plans[..] else {
+        let plans = Vec::from_iter(plans.into_iter().map(|start| start.plan));
+        let [small, wider, alone, whole] = &plans[..] else {
             panic!("{plans:?}");
         };
 
@@ -293,11 +315,14 @@ mod tests {
             (small.workload_name(), wider.workload_name()),
             ("append", "append")
         );
-        assert!(small.workers() <= 9 && wider.workers() == plan.workers());
+        assert!(
+            small.clients.worker_count() <= 9
+                && wider.clients.worker_count() == plan.clients.worker_count()
+        );
         assert_eq!((&alone.faults.episodes()[0], whole), (original, &plan));
 
         // An incident without candidates is first tried without faults.
         let plans = promising_plans(&plan, &played, &[suspect(&[], 0)], &Targets::default());
-        assert!(plans[0].1.classes().is_empty() && plans[0].1.workload_name() == "append");
+        assert!(plans[0].plan.classes().is_empty() && plans[0].plan.workload_name() == "append");
     }
 }

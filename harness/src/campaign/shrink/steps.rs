@@ -2,21 +2,21 @@
 //! together, because they only give one situation several chances.
 
 use super::start::REPEATED_FOR;
-use crate::plan::Plan;
+use crate::plan::{Plan, Variants};
 use ordeal_nemesis::internal::{Episode, Heal, Round, Step};
 use std::ops::Range;
 
-/// The place of a step in a plan.
-struct Place {
+/// The position of a step in a plan.
+struct Position {
     episode: usize,
-    /// The index of the first round of its kind, or `None` for the setup.
+    /// The index of the first of the equal rounds that have the step, or `None` for the setup.
     round: Option<usize>,
     step: usize,
 }
 
-/// Returns the places of the steps of each setup and each distinct round.
-fn places(episodes: &[Episode]) -> Vec<Place> {
-    let mut places = Vec::new();
+/// Returns the positions of the steps of each setup and each distinct round.
+fn positions(episodes: &[Episode]) -> Vec<Position> {
+    let mut positions = Vec::new();
     for (episode, Episode { setup, rounds, .. }) in episodes.iter().enumerate() {
         if episodes[..episode].contains(&episodes[episode]) {
             continue;
@@ -25,19 +25,19 @@ fn places(episodes: &[Episode]) -> Vec<Place> {
         let distinct = numbered.filter(|(index, round)| !rounds[..*index].contains(round));
         let lengths = distinct.map(|(index, round)| (Some(index), round.steps.len()));
         for (round, length) in [(None, setup.len())].into_iter().chain(lengths) {
-            places.extend((0..length).map(|step| Place {
+            positions.extend((0..length).map(|step| Position {
                 episode,
                 round,
                 step,
             }));
         }
     }
-    places
+    positions
 }
 
 /// Returns the number of steps that [`without`] can try to remove.
 pub(super) fn count(plan: &Plan) -> usize {
-    places(plan.faults.episodes()).len()
+    positions(plan.faults.episodes()).len()
 }
 
 /// Returns `plan` without the steps with these `indexes`, or `None` if any of them must stay.
@@ -52,31 +52,42 @@ pub(super) fn without_range(plan: Plan, indexes: Range<usize>) -> Option<Plan> {
 /// its round would have no fault.
 fn without(plan: &Plan, index: usize) -> Option<Plan> {
     let episodes = plan.faults.episodes();
-    let place = places(episodes).into_iter().nth(index)?;
-    let original = &episodes[place.episode];
+    let position = positions(episodes).into_iter().nth(index)?;
+    let original = &episodes[position.episode];
     if has_expectation(original) {
         return None;
     }
 
     let mut smaller = original.clone();
-    if let Some(round) = place.round.map(|round| &original.rounds[round]) {
+    if let Some(round) = position.round.map(|round| &original.rounds[round]) {
         for repetition in smaller.rounds.iter_mut().filter(|it| *it == round) {
-            repetition.steps.remove(place.step);
+            repetition.steps.remove(position.step);
             if !repetition.disturbs() {
                 return None;
             }
         }
     } else {
-        smaller.setup.remove(place.step);
+        smaller.setup.remove(position.step);
     }
 
-    let replaced = (episodes.iter()).map(|it| if it == original { &smaller } else { it });
-    plan.with_episodes(replaced.cloned().collect())
+    let replaced = episodes.iter().map(|episode| {
+        if episode == original {
+            &smaller
+        } else {
+            episode
+        }
+    });
+    Variants::of(plan)
+        .with_episodes(replaced.cloned().collect())
+        .ok()
 }
 
-/// Without a step that it relies on, such as a heal, an expectation fails on any target.
+/// Returns true if `episode` has an `expect` step. Such an episode is not reduced: without a step
+/// that it relies on, such as a heal, the expectation would fail on any target.
 fn has_expectation(episode: &Episode) -> bool {
-    (episode.steps()).any(|step| matches!(step, Step::Expect { .. }))
+    episode
+        .steps()
+        .any(|step| matches!(step, Step::Expect { .. }))
 }
 
 /// Returns the distinct faults of the episodes of `plan`, in order.
@@ -97,7 +108,7 @@ pub(super) fn without_fault(plan: &Plan, fault: &Step) -> Option<Plan> {
         return None;
     }
     if faults(plan) == [fault] {
-        return Some(plan.without_faults(REPEATED_FOR));
+        return Some(Variants::of(plan).without_faults(REPEATED_FOR));
     }
 
     let own_name = match fault {
@@ -110,11 +121,13 @@ pub(super) fn without_fault(plan: &Plan, fault: &Step) -> Option<Plan> {
     };
     for episode in &mut episodes {
         episode.setup.retain(stays);
-        (episode.rounds.iter_mut()).for_each(|round| round.steps.retain(stays));
+        for round in &mut episode.rounds {
+            round.steps.retain(stays);
+        }
         episode.rounds.retain(Round::disturbs);
     }
     episodes.retain(|episode| !episode.rounds.is_empty());
-    plan.with_episodes(episodes)
+    Variants::of(plan).with_episodes(episodes).ok()
 }
 
 #[cfg(test)]

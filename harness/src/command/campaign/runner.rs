@@ -6,8 +6,8 @@ use super::super::summary::writing;
 use super::schedule::{Schedule, with_verdict};
 use crate::args::CampaignOptions;
 use crate::campaign::{
-    self, Campaign, Case, CaseOutcome, ChildOptions, ChildRun, JOURNAL, JobResult, Journal,
-    Parallelism, RunPool, STATE, State,
+    self, Campaign, Case, CaseOutcome, CheckedChild, ChildOptions, ChildRun, JOURNAL, JobResult,
+    Journal, Parallelism, RunPool, STATE, State,
 };
 use crate::config::span::Span;
 use crate::evidence::StoredRun;
@@ -29,15 +29,15 @@ use std::time::{Duration, Instant};
 const ATTEMPTS_MAX: u32 = 3;
 /// The part of a campaign's limit that is left for its summary.
 const SUMMARY_TIME: Duration = Duration::from_secs(1);
-/// The time before a campaign's limit after which a new run would test next to nothing.
+/// The time before a campaign's limit after which a new run would test too little.
 const LAST_START: Duration = Duration::from_secs(20);
 
 /// The work of one job.
 enum Attempt {
     /// The next run of the schedule.
     Next,
-    /// A run again, with the number of this attempt.
-    Again(Box<Case>, u32),
+    /// Another attempt at a run. The first attempt has number 1.
+    Again { case: Box<Case>, number: u32 },
 }
 
 /// The reason why a campaign started no more runs.
@@ -60,7 +60,7 @@ impl StopReason {
         matches!(self, StopReason::Time(_))
     }
 
-    /// Says why the campaign is incomplete, if it is. `resume` is the command that continues it.
+    /// Describes why the campaign is incomplete, if it is. The command `resume` continues it.
     pub(super) fn describe(self, has_skipped: bool, resume: &str) -> Option<String> {
         match self {
             StopReason::Error => Some(format!("an error occurred; to resume: {resume}")),
@@ -84,7 +84,7 @@ pub(super) struct CampaignRunner<'a> {
     /// The time by which every run must have its verdict.
     end: Option<Instant>,
     counts: Mutex<RunCounts>,
-    /// Prints that the source has changed, which every later run would repeat.
+    /// Guards the warning that the source has changed, which every later run would repeat.
     source_note: Once,
 }
 
@@ -130,34 +130,41 @@ impl<'a> CampaignRunner<'a> {
         self.journal.done()
     }
 
-    /// Prints what is about to be tested, and the command that resumes it.
+    /// Prints the runs and the builds to be tested, and the command that resumes the campaign.
     pub(super) fn announce(&self, schedule: &Schedule<'_>, resume: &str) {
         let done = self.journal.done();
         let checked = with_verdict(&done);
-        let (_, own) = schedule.entries(&[]);
-        let finished = own
-            .iter()
-            .filter(|case| checked.contains(&case.run()))
-            .count();
-        let first_seed = self.campaign.first_seed;
-        let shard = schedule.shard;
-        let extent = match self.campaign.budget {
+        let (extent, counts) = match self.campaign.budget {
             Some(budget) if schedule.is_search() => {
-                *self.counts.lock() = RunCounts {
-                    planned: 0,
-                    finished: checked.len(),
-                };
-                format!("searching for {budget}, from seed {first_seed}")
+                let first_seed = self.campaign.first_seed;
+                let extent = format!("searching for {budget}, from seed {first_seed}");
+                (
+                    extent,
+                    RunCounts {
+                        planned: 0,
+                        finished: checked.len(),
+                    },
+                )
             }
             _ => {
-                *self.counts.lock() = RunCounts {
-                    planned: own.len(),
-                    finished,
-                };
-                format!("{} in shard {shard}", counted(own.len(), "run"))
+                let own = schedule.entries(&[]).own;
+                let finished = own
+                    .iter()
+                    .filter(|case| checked.contains(&case.run()))
+                    .count();
+                let extent = format!("{} in shard {}", counted(own.len(), "run"), schedule.shard);
+                (
+                    extent,
+                    RunCounts {
+                        planned: own.len(),
+                        finished,
+                    },
+                )
             }
         };
-        let finished = self.counts.lock().finished;
+        let finished = counts.finished;
+        *self.counts.lock() = counts;
+
         print_error_line(format_args!(
             "ordeal: {extent}, {finished} already finished"
         ));
@@ -179,7 +186,7 @@ impl<'a> CampaignRunner<'a> {
         let checked = with_verdict(&done);
         let advance = |attempt| {
             let (case, number) = match attempt {
-                Attempt::Again(case, number) => (*case, number),
+                Attempt::Again { case, number } => (*case, number),
                 Attempt::Next => match schedule.next(&checked)? {
                     Some(case) => (case, 1),
                     None => return Ok(JobResult::default()),
@@ -190,6 +197,7 @@ impl<'a> CampaignRunner<'a> {
             result.again.get_or_insert(Attempt::Next);
             Ok(result)
         };
+
         // A resumed search that has no time left still summarizes the seeds that it has finished.
         schedule.skip(&checked)?;
         let parallelism = Parallelism::new(self.options.jobs.or(self.campaign.jobs));
@@ -226,34 +234,39 @@ impl<'a> CampaignRunner<'a> {
         if self.is_cut_short(&child) {
             return Ok(JobResult::default());
         }
+
         let (mut outcome, load_ratio) = match child {
             ChildRun::Interrupted => return Ok(JobResult::default()),
-            ChildRun::Failed(summary, exit) => {
-                let mut outcome = CaseOutcome::failed(&case.entry, summary, exit);
+            ChildRun::Failed { message, exit_code } => {
+                let mut outcome = CaseOutcome::failed(&case.entry, message, exit_code);
                 outcome.kept = Some(relative);
                 (outcome, None)
             }
             ChildRun::Checked(checked) => {
-                let (opened, verdict) = &*checked;
+                let CheckedChild {
+                    run: opened,
+                    verdict,
+                } = &*checked;
                 let load_ratio = opened.evidence.record.load_ratio();
                 if let Err(failure) = self.add_to_build(&case, verdict) {
-                    // A resumed campaign would take a violation in this directory for its own.
-                    drop(fs::rename(
-                        &directory,
-                        directory.with_extension("other-build"),
-                    ));
+                    // A resumed campaign would count a violation in this directory as its own.
+                    let _ = fs::rename(&directory, directory.with_extension("other-build"));
                     return Err(failure);
                 }
                 if should_retry(verdict.status(), load_ratio) && number < ATTEMPTS_MAX {
                     return Ok(JobResult {
                         load_ratio: Some(load_ratio),
-                        again: Some(Attempt::Again(Box::new(case), number + 1)),
+                        again: Some(Attempt::Again {
+                            case: Box::new(case),
+                            number: number + 1,
+                        }),
                         is_last: false,
                     });
                 }
                 (self.outcome(&case, opened, verdict), Some(load_ratio))
             }
         };
+
         let exit = outcome.ended();
         if exit == Exit::Valid {
             outcome.kept = None;
@@ -261,8 +274,9 @@ impl<'a> CampaignRunner<'a> {
         self.record(outcome)?;
         if exit == Exit::Valid {
             // The run is valid, so its journal entry is enough and its directory can be deleted.
-            drop(fs::remove_dir_all(&directory));
+            let _ = fs::remove_dir_all(&directory);
         }
+
         let stops = self.options.stop_at_first || self.campaign.stop_at_first;
         Ok(JobResult {
             load_ratio,
@@ -276,7 +290,7 @@ impl<'a> CampaignRunner<'a> {
         let limit = self.end.map(|end| Span::from_secs(left(end).as_secs()));
         ChildOptions {
             is_generated: case.is_generated,
-            target_file: case.plan.target_file().map(Path::to_owned),
+            target_file: case.plan.cluster.target_file().map(Path::to_owned),
             known: self.campaign.known.clone(),
             limit: limit.map(|limit| limit.max(Limit::MIN)),
         }
@@ -287,13 +301,13 @@ impl<'a> CampaignRunner<'a> {
     fn is_cut_short(&self, child: &ChildRun) -> bool {
         match child {
             ChildRun::Interrupted => true,
-            ChildRun::Failed(_, exit) => {
+            ChildRun::Failed { exit_code, .. } => {
                 let is_late = |end| Instant::now() + SUMMARY_TIME >= end;
-                *exit == Exit::Harness.code() && self.end.is_some_and(is_late)
+                *exit_code == Exit::Harness.code() && self.end.is_some_and(is_late)
             }
-            ChildRun::Checked(checked) => match checked.1.exit_status() {
+            ChildRun::Checked(checked) => match checked.verdict.exit_status() {
                 Exit::Interrupted(_) => true,
-                Exit::Undecided => checked.1.limit.is_some(),
+                Exit::Undecided => checked.verdict.limit.is_some(),
                 _ => false,
             },
         }
@@ -307,6 +321,7 @@ impl<'a> CampaignRunner<'a> {
         let Some((known, tested)) = state.builds.get_mut(target).zip(verdict.build.as_ref()) else {
             return Ok(());
         };
+
         let mut expected = known.clone();
         build::add_loaded_files(&mut expected, tested);
 
@@ -321,7 +336,7 @@ impl<'a> CampaignRunner<'a> {
             )));
         }
 
-        // Work on the source usually leaves the code of the nodes alone until it is compiled.
+        // An edit of the source usually does not affect the nodes until it is compiled.
         if tested.has_other_source(&expected) {
             let changes = tested.describe_changes(&expected);
             let changes = changes.unwrap_or_else(|| tested.to_string());

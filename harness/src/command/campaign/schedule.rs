@@ -15,6 +15,14 @@ pub(super) struct Schedule<'a> {
     queue: Mutex<Queue>,
 }
 
+/// The runs that a campaign has generated.
+pub(super) struct Entries {
+    /// The runs of all shards.
+    pub(super) all: Vec<CaseEntry>,
+    /// The runs of this shard.
+    pub(super) own: Vec<CaseEntry>,
+}
+
 struct Queue {
     /// The runs of all shards that have been generated.
     entries: Vec<CaseEntry>,
@@ -71,8 +79,9 @@ impl<'a> Schedule<'a> {
                 None if self.is_search() => {
                     queue.added_seeds += 1;
                     let seed = self.campaign.first_seed.saturating_add(queue.added_seeds);
-                    let cases =
-                        (self.campaign).cases_of(seed..seed.saturating_add(1), self.targets)?;
+                    let cases = self
+                        .campaign
+                        .cases_of(seed..seed.saturating_add(1), self.targets)?;
                     if cases.is_empty() {
                         return Ok(None);
                     }
@@ -86,7 +95,7 @@ impl<'a> Schedule<'a> {
         }
     }
 
-    /// Passes over the first runs, as far as they are among `checked`.
+    /// Skips the first runs, as long as they are among `checked`.
     ///
     /// # Errors
     /// If the plan of a new seed is invalid.
@@ -97,9 +106,8 @@ impl<'a> Schedule<'a> {
         Ok(())
     }
 
-    /// Returns the runs of all shards, and those of this one. A search has those up to the last
-    /// that is `done`.
-    pub(super) fn entries(&self, done: &[CaseOutcome]) -> (Vec<CaseEntry>, Vec<CaseEntry>) {
+    /// Returns the campaign's runs. For a search, those end with the last one that is `done`.
+    pub(super) fn entries(&self, done: &[CaseOutcome]) -> Entries {
         let mut all = self.queue.lock().entries.clone();
         if self.is_search() {
             let done = BTreeSet::from_iter(done.iter().map(CaseOutcome::run));
@@ -109,7 +117,7 @@ impl<'a> Schedule<'a> {
         let numbered = all.iter().enumerate();
         let own = numbered.filter(|(index, _)| self.shard.has(*index));
         let own = own.map(|(_, entry)| entry.clone()).collect();
-        (all, own)
+        Entries { all, own }
     }
 }
 

@@ -75,7 +75,9 @@ pub(super) fn resume_or_archive(
 
         let resumable = stored.as_ref().filter(|stored| {
             let has_open_runs = schedule.has_open_runs(&stored.outcomes);
-            (stored.state).can_resume(schedule.shard, &current.builds, has_open_runs)
+            stored
+                .state
+                .can_resume(schedule.shard, &current.builds, has_open_runs)
         });
         if let Some(stored) = resumable {
             current.started.clone_from(&stored.state.started);
@@ -95,12 +97,13 @@ pub(super) fn resume_or_archive(
             current.builds = before_first_run;
         }
     }
+
     let write = || {
         // Remove the old list, so that unfinished runs count as missing if this process is killed.
         confined::remove(&directory.join(SKIPPED))?;
         confined::replace(&directory.join(FILE), campaign.to_toml())?;
         confined::replace(&directory.join(STATE), current.to_json())?;
-        let (all, _) = schedule.entries(&[]);
+        let all = schedule.entries(&[]).all;
         confined::replace(&directory.join(CASES), campaign::to_lines(all))
     };
     write().map_err(writing(directory))?;

@@ -7,7 +7,7 @@ use crate::args::CheckArgs;
 use crate::checks::attach_operations;
 use crate::custom::{Checks, CustomError, Definition};
 use crate::failure::Failure;
-use crate::plan::{Plan, read_workload};
+use crate::plan::{read_stored, read_workload};
 use ordeal_checker::check::{CheckError, FileError};
 use std::path::Path;
 
@@ -20,7 +20,7 @@ pub(super) fn workload_of(history: &Path, args: &CheckArgs) -> Result<Option<Def
     if args.workload.is_some() || args.selects_model() || !is_run_history(history, args)? {
         return Ok(None);
     }
-    let plan = Plan::stored(&history.with_file_name("plan.toml"));
+    let plan = read_stored(&history.with_file_name("plan.toml"));
     let custom = plan.ok().and_then(|plan| plan.clients.custom);
     approval::require_workload(custom.as_ref(), args.yes)?;
     Ok(custom)
@@ -35,6 +35,7 @@ pub(super) fn check(
     workload
         .refuse_level(args.level.is_some())
         .map_err(Failure::usage)?;
+
     let open = || open_history(path, args.format);
     let mut lines = open()?;
     let mut events = 0;
@@ -51,6 +52,7 @@ pub(super) fn check(
     if events == 0 {
         return Err(CheckError::from(FileError::Empty(path.to_owned(), lines.format())).into());
     }
+
     let (axes, results): (_, Vec<_>) = checks.finish(&budget(args))?.into_iter().unzip();
     let explanation = results.iter().find_map(|result| result.explanation.clone());
     let mut findings: Vec<_> = results.into_iter().map(|result| result.finding).collect();
@@ -59,6 +61,7 @@ pub(super) fn check(
         let lift = |(_, event)| Ok(Checks::lift_key(workload, event));
         attach_operations(&mut findings, || Ok(open()?.flatten().map(lift)))?;
     }
+
     Ok(CheckedFile {
         format: lines.format().to_string(),
         checked_as: format!("the {} workload", workload.name),

@@ -29,11 +29,11 @@ fn apply_flags(plan: &mut Plan, args: &CheckArgs) -> Result<(), String> {
     if let Some(window) = args.loss_window {
         plan.checks.guarantees.set_loss_window(window);
     }
-    let workloads = plan.components();
-    let requested = args.level.as_ref();
-    requested.map_or(Ok(()), |levels| {
-        plan.checks.guarantees.request(levels, &workloads)
-    })
+    let workloads = plan.clients.components();
+    match &args.level {
+        Some(levels) => plan.checks.guarantees.request(levels, &workloads),
+        None => Ok(()),
+    }
 }
 
 /// Computes the verdict of `run` again from its stored evidence.
@@ -45,6 +45,7 @@ pub(super) fn check(run: &Path, args: &CheckArgs) -> Result<CheckedFile, Failure
     if let Some(file) = &args.known {
         opened.evidence.record.known = known::applicable(&opened.evidence.plan, Some(file))?;
     }
+
     let dir = &opened.directory;
     let evidence = &opened.evidence;
     let plan = &evidence.plan;
@@ -54,8 +55,11 @@ pub(super) fn check(run: &Path, args: &CheckArgs) -> Result<CheckedFile, Failure
     }
     flags_result.map_err(|reason| invalid_level(run, &reason))?;
     approval::require_workload(plan.clients.custom.as_ref(), args.yes)?;
+
     let workload = plan.load();
     let checked = check_run(&dir.name(), evidence, &*workload, &super::budget(args))?;
+
+    // The run of an early version lacks evidence, so some stored results are kept.
     let (verdict, note) = match opened.verdict {
         Some(stored) if !opened.is_complete => {
             let mut merged = checked.verdict.merge_stored(stored);
@@ -64,6 +68,7 @@ pub(super) fn check(run: &Path, args: &CheckArgs) -> Result<CheckedFile, Failure
         }
         _ => (checked.verdict, None),
     };
+
     let path = run.join("history.jsonl");
     let render = if args.verbose {
         report::full_text

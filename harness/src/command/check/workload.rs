@@ -5,7 +5,7 @@ use super::{is_run_history, open_jsonl};
 use crate::args::CheckArgs;
 use crate::config::guarantees::Guarantees;
 use crate::failure::Failure;
-use crate::plan::{Plan, components};
+use crate::plan::{components, read_stored};
 use ordeal_checker::history::Event;
 use ordeal_workloads::WorkloadName;
 use ordeal_workloads::workload::Workload;
@@ -36,7 +36,7 @@ impl RunWorkload {
     /// The workload comes from `--workload` or from the `plan.toml` next to the history. Without
     /// either, it is inferred from the operations.
     pub(super) fn of(history: &Path, args: &CheckArgs) -> Result<Option<Self>, Failure> {
-        if args.selects_model() || args.workload.is_none() && !is_run_history(history, args)? {
+        if args.selects_model() || (args.workload.is_none() && !is_run_history(history, args)?) {
             return Ok(None);
         }
         if let Some(format) = args.workload.and_then(|_| foreign_format(history)) {
@@ -46,8 +46,9 @@ impl RunWorkload {
             );
             return Err(Failure::in_file(history, message));
         }
+
         let path = history.with_file_name("plan.toml");
-        let plan = Plan::stored(&path);
+        let plan = read_stored(&path);
         if let Ok(plan) = &plan
             && args
                 .workload
@@ -56,12 +57,13 @@ impl RunWorkload {
             return Ok(Some(RunWorkload {
                 name: plan.clients.workload,
                 load: plan.load(),
-                components: plan.components(),
+                components: plan.clients.components(),
                 guarantees: plan.checks.guarantees.clone(),
                 is_guessed: false,
                 unreadable_plan: None,
             }));
         }
+
         let error = if path.exists() { plan.err() } else { None };
         let unreadable_plan = error.map(|error| {
             let error = error.to_string();

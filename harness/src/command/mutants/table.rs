@@ -52,10 +52,14 @@ pub(super) fn table(outcomes: &[MutantOutcome], defects: &[Mutant], args: &Mutan
             (false, 1) => "",
             (false, _) => "**With the nodes' trace.**\n",
         };
+
         let needed = usize::from(args.at_least) * defects.len();
         let is_first = figures.is_empty();
         let has_found_too_few = is_first && part.found * 100 < needed;
-        is_enough &= !part.has_false_alarm && !has_found_too_few;
+        if part.has_false_alarm || has_found_too_few {
+            is_enough = false;
+        }
+
         figures.push(format!("{title}{}", part.figures));
         if modes.len() > 1 {
             let _ = write!(tables, "\n{title}");
@@ -82,8 +86,9 @@ fn measurement(outcomes: &[&MutantOutcome], defects: &[Mutant], args: &MutantsAr
     };
     let mut rows = String::new();
     let mut missed = String::new();
-    // For each detected defect: whether it is in tier 1, and the median time to detection.
-    let mut found = Vec::new();
+    let mut found = 0;
+    // The median time to detection of each defect of tier 1 that was found.
+    let mut tier_1_times_ms = Vec::new();
     for mutant in defects {
         let name = mutant.name;
         let summary = mutant.summary;
@@ -91,36 +96,42 @@ fn measurement(outcomes: &[&MutantOutcome], defects: &[Mutant], args: &MutantsAr
         let tier = if notes.is_tier_1 { 1 } else { 2 };
         let origin = notes.origin.unwrap_or("–");
         let row = format!("| `{name}` | {tier} | {summary} | {origin} |");
+
         let runs = runs_with(Some(name));
         let hits: Vec<&&MutantOutcome> = runs.iter().filter(|run| run.has_found()).collect();
         let Some(ms) = median(hits.iter().map(|run| run.took_ms).collect()) else {
             let _ = writeln!(missed, "{row} {} |", notes.hides.unwrap_or("not known"));
             continue;
         };
-        found.push((notes.is_tier_1, ms));
+
+        found += 1;
+        if notes.is_tier_1 {
+            tier_1_times_ms.push(ms);
+        }
         let by = detectors(&hits);
         let hits = hits.len();
         let runs = runs.len();
         let _ = writeln!(rows, "{row} {hits} of {runs} | {by} | {} s |", seconds(ms));
     }
+
     let all = defects.len();
-    let count = found.len();
     let seeds = args.seeds;
     let time = args.time;
     let runs = time.map_or("default runs".to_owned(), |time| format!("runs of {time}"));
     let limit = if args.until_found { "up to " } else { "" };
     let mut text =
-        format!("{count} of {all} defects were found, with {limit}{seeds} {runs} per defect.\n");
-    found.retain(|(is_tier_1, _)| *is_tier_1);
-    if let Some(ms) = median(found.iter().map(|(_, ms)| *ms).collect()) {
+        format!("{found} of {all} defects were found, with {limit}{seeds} {runs} per defect.\n");
+
+    let count = tier_1_times_ms.len();
+    if let Some(ms) = median(tier_1_times_ms) {
         let all = defects
             .iter()
             .filter(|mutant| mutant.notes.is_tier_1)
             .count();
-        let count = found.len();
         let after = seconds(ms);
         let _ = writeln!(text, "Tier 1: {count} of {all}, in a median of {after} s.");
     }
+
     let controls = runs_with(None);
     let false_alarms = controls.iter().filter(|run| run.has_found()).count();
     let undecided = controls.iter().filter(|run| run.exit == 2).count();
@@ -133,7 +144,7 @@ fn measurement(outcomes: &[&MutantOutcome], defects: &[Mutant], args: &MutantsAr
     Measurement {
         figures: text,
         tables: tables(&rows, &missed),
-        found: count,
+        found,
         has_false_alarm: false_alarms > 0,
     }
 }

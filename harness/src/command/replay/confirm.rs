@@ -10,7 +10,7 @@ use crate::config::span::Span;
 use crate::failure::Failure;
 use crate::output::console::print_error_line;
 use crate::output::printable;
-use crate::plan::Plan;
+use crate::plan::{Plan, Variants};
 use crate::target::Targets;
 use crate::target::build::{Build, Digest};
 use crate::target::system::Description;
@@ -83,7 +83,7 @@ impl<'a> Replay<'a> {
         })
     }
 
-    /// Says whether the tested build is that of the run, and whether it is today's.
+    /// Describes whether the tested build is that of the run, and whether it is up to date.
     pub(super) fn describe_builds(&self) -> String {
         let mut text = compare(&self.original, &self.build);
         if let Some(options) = changed_options(self.args, self.subject.plan()) {
@@ -138,7 +138,7 @@ impl<'a> Replay<'a> {
         }
     }
 
-    /// Says how much `runs` runs without the finding show.
+    /// Describes whether `runs` runs without the finding show a fix.
     pub(super) fn describe_absence(&self, runs: u32) -> String {
         let before = self.rates.before_fix(&self.original);
         match before.and_then(|rate| Some((rate, rate.absences_needed(self.args.rarer)?))) {
@@ -154,7 +154,8 @@ impl<'a> Replay<'a> {
         }
     }
 
-    /// Says what remains possible after a significant number of `runs` without the finding.
+    /// Describes the rate that is still possible after a significant number of `runs` without the
+    /// finding.
     fn describe_remainder(&self, runs: u32) -> String {
         let remainder = Rate::describe_remainder(runs);
         match self.args.rarer {
@@ -167,7 +168,7 @@ impl<'a> Replay<'a> {
         }
     }
 
-    /// Lists what else the runs of `tally` showed, and says where they are.
+    /// Lists the undecided runs and the other findings of `tally`, and their directory.
     pub(super) fn describe_runs(&self, tally: &Tally) -> String {
         let mut text = String::new();
         if tally.undecided > 0 {
@@ -220,6 +221,7 @@ impl<'a> Replay<'a> {
             );
             return (String::new(), Failure::usage(why).report());
         }
+
         let (mut text, exit) = match before.zip(needed) {
             _ if hits > 0 => {
                 let text = format!("NOT FIXED: {sought} recurred in run {runs}\n");
@@ -247,6 +249,7 @@ impl<'a> Replay<'a> {
                 (text, Exit::Undecided)
             }
         };
+
         let time_left = self.replays.pool.time_left();
         if exit == Exit::Undecided && time_left.is_some_and(|left| left.is_zero()) {
             text += "the budget ended; raise --budget, or first shrink the run to a faster plan\n";
@@ -275,14 +278,14 @@ impl<'a> Replay<'a> {
         }
 
         let stored = match self.args.disk {
-            Some(disk) => self.subject.plan().clone().move_to(disk)?.0,
+            Some(disk) => Variants::of(self.subject.plan()).on_disk(disk)?.plan,
             None => self.subject.plan().clone(),
         };
         let mut stored_build = build::of_plan(&stored, targets, None)?;
         build::add_loaded_files(&mut stored_build, original);
 
-        // If the tested build has the same files as the stored plan, a fix can lie only in
-        // something that they do not cover. The stored plan would then run the fixed code too.
+        // If the tested build has the same files as the stored plan, any fix is outside of those
+        // files. The stored plan would then run the fixed code too, and cannot measure the bug.
         let has_other_files = !stored_build.has_code_of(&self.build);
         let is_unknown = self.rates.before_fix(original).is_none();
         if stored_build.has_code_of(original) {
@@ -290,24 +293,24 @@ impl<'a> Replay<'a> {
                 self.measure_precisely(&stored, original, u32::MAX)?;
             }
         } else if has_other_files && is_unknown {
-            // What has changed since the run, such as a library, may or may not be the fix.
+            // Something has changed since the run, such as a library, and may be the fix.
             self.measure_precisely(&stored, &stored_build, RUNS_WITHOUT_RATE)?;
         }
         Ok(self.rates.before_fix(original))
     }
 
     /// Runs `stored`, which tests `build`, until its rate is precise or the budget ends. Gives up
-    /// if the first `patience` runs lack the finding.
+    /// if the first `misses_max` runs lack the finding.
     fn measure_precisely(
         &self,
         stored: &Plan,
         build: &Build,
-        patience: u32,
+        misses_max: u32,
     ) -> Result<(), Failure> {
         let sought = &self.replays.sought;
         loop {
             let before = self.rates.on(build);
-            let is_hopeless = before.hits == 0 && before.runs >= patience;
+            let is_hopeless = before.hits == 0 && before.runs >= misses_max;
             if before.hits >= Rate::PRECISE_HITS || is_hopeless || self.replays.pool.is_over() {
                 return Ok(());
             }

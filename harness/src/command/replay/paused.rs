@@ -43,7 +43,7 @@ fn run_once(replays: &Replays<'_>, plan: &Plan, file: &Path) -> io::Result<ExitS
     command.arg("--results").arg(&replays.directory);
     command.arg("--known").arg(&replays.known);
     command.args(["--with-parent", &std::process::id().to_string()]);
-    if let Some(target_file) = plan.target_file() {
+    if let Some(target_file) = plan.cluster.target_file() {
         command.arg("--target-file").arg(target_file);
     }
     // The terminal sends Ctrl-C to the run too, which decides what it means.

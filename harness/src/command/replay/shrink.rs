@@ -6,7 +6,7 @@ mod search;
 use super::super::approval;
 use super::subject::{Subject, deadline, no_signals};
 use crate::args::ShrinkArgs;
-use crate::campaign::{RunPool, Shrink, Suspect, promising_plans};
+use crate::campaign::{RunPool, Shrink, Start, Suspect, promising_plans};
 use crate::evidence::Evidence;
 use crate::failure::Failure;
 use crate::finding::axis::Axis;
@@ -32,14 +32,14 @@ pub(crate) fn shrink(args: &ShrinkArgs, targets: &Targets) -> Result<Exit, Failu
     let evidence = &subject.run.evidence;
     let original = subject.plan();
     let (replays, _held) = subject.replays(&args.rerun, "shrinks", original, &pool)?;
+
     let suspects = suspects(&subject);
     let can_stop = can_stop(&subject.verdict, sought_axis(&subject));
     let mut starts = promising_plans(original, &evidence.record.episodes, &suspects, targets);
-    for (_, plan) in starts
-        .iter_mut()
-        .filter(|(_, plan)| can_stop && plan != original)
-    {
-        plan.phases.stop_on_violation = true;
+    for Start { plan, .. } in &mut starts {
+        if can_stop && plan != original {
+            plan.phases.stop_on_violation = true;
+        }
     }
 
     let begin = |plan| begin_reduction(plan, evidence, suspects.first(), can_stop);
@@ -61,6 +61,7 @@ pub(crate) fn shrink(args: &ShrinkArgs, targets: &Targets) -> Result<Exit, Failu
     };
     let searched = pool.listening(|| search.run(starts, &begin));
     let searched = searched.map_err(no_signals)?;
+
     if approval::is_approved(original) {
         approval::approve_stored(&replays.directory);
     }
@@ -71,21 +72,14 @@ pub(crate) fn shrink(args: &ShrinkArgs, targets: &Targets) -> Result<Exit, Failu
     let conclusion =
         (search.outcome != Outcome::NotReproduced).then(|| Conclusion::of(&search.shrink));
     if let Some(conclusion) = &conclusion {
-        for run in example
-            .as_deref()
-            .into_iter()
-            .chain([subject.run.directory.path()])
-        {
+        if let Some(run) = &example {
             conclusion.add_to_report(run, &subject.sought);
         }
+        conclusion.add_to_report(subject.run.directory.path(), &subject.sought);
     }
 
-    let printed = print(&result(
-        &subject,
-        &search,
-        conclusion.as_ref(),
-        example.as_deref(),
-    ));
+    let text = describe_result(&subject, &search, conclusion.as_ref(), example.as_deref());
+    let printed = print(&text);
     let exit = match (searched, search.outcome) {
         (Err(failure), _) => failure.report(),
         (Ok(()), Outcome::NotReproduced) => Exit::Undecided,
@@ -120,13 +114,13 @@ fn begin_reduction(
 /// Returns the incidents of the sought finding, those with the fewest faults to choose from first.
 fn suspects(subject: &Subject) -> Vec<Suspect> {
     let incidents = subject.verdict.groups.iter().flat_map(Group::incidents);
-    let own = incidents.filter(|it| it.anomaly_kind() == subject.sought.kind);
+    let own = incidents.filter(|incident| incident.anomaly_kind() == subject.sought.kind);
 
     let mut suspects = Vec::from_iter(own.filter_map(|incident| {
         let time_ns = incident.time?.0;
         let faults = match incident.proven_faults() {
             proven if !proven.is_empty() => proven,
-            // A wrong step has no window.
+            // A violated invariant has no window, so the latest fault is the suspect.
             _ if incident.window.is_none() => {
                 Vec::from_iter(faults_started_by(&subject.run.evidence, time_ns).pop())
             }
@@ -180,13 +174,13 @@ fn remove_other_runs(directory: &Path, example: Option<&Path>) {
             .to_str()
             .is_some_and(|name| name.parse::<u32>().is_ok());
         if is_run && Some(&*path) != example && path.join("runs/latest/verdict.json").is_file() {
-            drop(fs::remove_dir_all(path));
+            let _ = fs::remove_dir_all(path);
         }
     }
 }
 
 /// Describes the best plan of `search`, of which `example` is a run with the finding.
-fn result(
+fn describe_result(
     subject: &Subject,
     search: &Search<'_>,
     conclusion: Option<&Conclusion>,
@@ -204,6 +198,7 @@ fn result(
     if tally.runs() > 0 {
         text += &format!("; a run takes {}", rounded(tally.mean_duration()));
     }
+
     let caveat = match search.outcome {
         Outcome::Verified => "",
         Outcome::Unverified => "\nno time was left to verify that rate, so it may be too high",
@@ -218,14 +213,18 @@ fn result(
     } else {
         format!("\n{sought} recurred in {rate}{caveat}\n\n")
     };
+
     text += &conclusion.map(ToString::to_string).unwrap_or_default();
     if let Some(run) = example {
         text += &format!("report  {}/report.html\n", printable::path(run));
         text += &format!("replay  ordeal replay {}\n", quoted_path(run));
     }
-    let flag = original.has_external_faults().then_some(" --allow-faults");
+    let flag = if original.has_external_faults() {
+        " --allow-faults"
+    } else {
+        ""
+    };
     let path = quoted_path(&search.path);
-    let flag = flag.unwrap_or_default();
     text + &format!("run     ordeal run {path}{flag}\n")
 }
 

@@ -6,12 +6,12 @@ use crate::args::RerunArgs;
 use crate::campaign::{self, Parallelism, Replays, RunPool};
 use crate::config::span::Span;
 use crate::evaluate::open_with_findings;
-use crate::evidence::StoredRun;
+use crate::evidence::{Evidence, StoredRun};
 use crate::failure::Failure;
 use crate::finding::anomaly_kind::AnomalyKind;
 use crate::finding::known::{KNOWN_FILE, KnownFile};
 use crate::finding::signature::{Signature, masked};
-use crate::plan::{self, Draft, Plan};
+use crate::plan::{self, Draft, Plan, read_named_files};
 use crate::store::confined;
 use crate::target::Targets;
 use crate::verdict::Verdict;
@@ -39,17 +39,8 @@ impl Subject {
         if let Some(system) = &mut run.evidence.plan.cluster.system {
             system.resolve_programs(run.directory.path())?;
         }
-        // Repeat the crash points and files that the run chose, instead of choosing new ones.
-        let plan = &mut run.evidence.plan;
-        let record = &run.evidence.record;
-        plan.faults.retain_scheduled(|planned| {
-            let mut reports = record.faults.iter();
-            let Some(report) = reports.find(|report| report.planned == *planned) else {
-                return !planned.fault.is_in_first_start();
-            };
-            planned.fault = report.fault_as_injected();
-            true
-        });
+        repeat_choices(&mut run.evidence);
+
         let name = run.directory.name();
         let sought = select(&campaign::problems(&verdict), args.finding.as_deref())
             .map_err(|why| Failure::usage(format!("run {name} {why}")))?;
@@ -78,21 +69,23 @@ impl Subject {
         if target.is_none() && options.is_empty() {
             return Ok(stored.clone());
         }
+
         let mut flags = Draft {
             target: target.map(str::to_owned),
             ..Draft::default()
         };
-        flags.read_files()?;
+        read_named_files(&mut flags)?;
         if target.is_none() {
             // Unlike the plan's text, this has the paths of the run's programs.
             flags.system.clone_from(&stored.cluster.system);
         }
+
         let mut changed = stored.clone();
         changed.cluster.options.extend(options.iter().cloned());
         let file = toml::from_str(&changed.to_toml()).map_err(Failure::usage)?;
-        let (mut plan, _) = plan::over(flags, file, targets, || stored.seed)?;
+        let mut plan = plan::validate_with_flags(flags, file, targets, || stored.seed)?.plan;
         if !options.is_empty() {
-            // An option that only promises less fixes nothing.
+            // An option must not pass as a fix just because it weakens the guarantees.
             plan.checks.guarantees = changed.checks.guarantees;
         }
         Ok(plan)
@@ -118,6 +111,7 @@ impl Subject {
         if approval::is_approved(self.plan()) {
             approval::admit(plan, Origin::User, args.yes)?;
         }
+
         let others = self.other_known_findings(plan)?;
         let directory = confined::inside(&args.results.join(kind), self.run.directory.name())?;
         let held = campaign::claim(&directory)?;
@@ -150,14 +144,31 @@ impl Subject {
         let mut entries = known::applicable(plan, None)?;
         entries.extend(self.run.evidence.record.known.iter().cloned());
         entries.retain(|entry| !entry.has_symptom(&self.sought));
+
         let mut file = KnownFile::default();
         for entry in entries {
             if !file.entries.contains(&entry) {
-                file = (file.with(&entry, "not the sought finding")).map_err(Failure::usage)?;
+                file = file
+                    .with(&entry, "not the sought finding")
+                    .map_err(Failure::usage)?;
             }
         }
         Ok(file)
     }
+}
+
+/// Makes the run's plan repeat the crash points and files that the run chose, instead of choosing
+/// new ones.
+fn repeat_choices(evidence: &mut Evidence) {
+    let reports = &evidence.record.faults;
+    evidence.plan.faults.retain_scheduled(|planned| {
+        let Some(report) = reports.iter().find(|report| report.planned == *planned) else {
+            // The run did not need this crash of the first start, so neither does its replay.
+            return !planned.fault.is_in_first_start();
+        };
+        planned.fault = report.fault_as_injected();
+        true
+    });
 }
 
 /// Returns the symptom of the first of `problems` that has the `wanted` kind or message.

@@ -1,7 +1,7 @@
 //! The output of `ordeal run --dry-run`.
 
 use crate::output::console::print_error_line;
-use crate::plan::Plan;
+use crate::plan::{Plan, Workers};
 use ordeal_workloads::workload::Workload;
 use std::fmt::Write as _;
 
@@ -19,11 +19,12 @@ pub(super) fn dry_run(
             plan.injection.nemesis
         ));
     }
+
     let mut text = plan.to_toml();
     if operations == 0 {
         return text;
     }
-    for worker in plan.each_worker() {
+    for worker in Workers::of(plan).iter() {
         let mut requests = worker.requests(workload, plan.seed);
         let worker = worker.number;
         for _ in 0..operations {

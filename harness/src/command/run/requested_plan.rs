@@ -4,10 +4,10 @@ use super::fresh_seed;
 use crate::args::RunArgs;
 use crate::command::approval::Origin;
 use crate::output::console::print_error_line;
-use crate::plan::{self, Plan, PlanError};
+use crate::plan::{self, FaultGenerator, Plan, PlanError, Validated};
 use crate::target::Targets;
 
-/// The plan that the command line asks for.
+/// The plan that the command line requests.
 pub(super) struct RequestedPlan {
     pub(super) plan: Plan,
     /// Whether the faults were just generated, and so may be generated again.
@@ -21,10 +21,14 @@ pub(super) fn make_plan(args: &RunArgs, targets: &Targets) -> Result<RequestedPl
     let flags = args.draft()?;
     let file = file.unwrap_or_default();
     let origin = Origin::of(&flags, &file);
-    let (mut plan, is_generated) = plan::over(flags, file, targets, fresh_seed)?;
+
+    let Validated {
+        mut plan,
+        is_generated,
+    } = plan::validate_with_flags(flags, file, targets, fresh_seed)?;
     if args.campaign.limit.is_some() && (is_generated || args.is_generated) {
         let target = plan.resolve_target(targets).target;
-        plan.pack_for_limit(&*target)?;
+        FaultGenerator::new(&mut plan, &*target).repack_for_limit()?;
     }
 
     let settings = &args.settings;
@@ -41,6 +45,7 @@ pub(super) fn make_plan(args: &RunArgs, targets: &Targets) -> Result<RequestedPl
             path.display()
         ));
     }
+
     Ok(RequestedPlan {
         plan,
         is_generated: is_generated || args.is_generated,
@@ -63,7 +68,9 @@ pub(super) fn make_scenario_plan(
     } else {
         Origin::of(&flags, &file)
     };
-    let (plan, is_generated) = plan::over(flags, file, targets, fresh_seed)?;
+
+    let Validated { plan, is_generated } =
+        plan::validate_with_flags(flags, file, targets, fresh_seed)?;
     Ok(RequestedPlan {
         plan,
         is_generated,

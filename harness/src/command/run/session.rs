@@ -27,7 +27,7 @@ pub(super) fn make_session_plan(
     Ok(RequestedPlan {
         origin: Origin::of(&flags, &file),
         plan: plan::session(flags, file, targets, fresh_seed)?,
-        // This lets the machine rule out the instruments that it lacks.
+        // This allows excluding the fault classes that the machine does not support.
         is_generated: true,
     })
 }
@@ -60,7 +60,7 @@ pub(super) fn interaction(
     Ok(session.map(|prompt| Arc::new(Interaction::new(prompt, args.pause_on_violation))))
 }
 
-/// Prints `text` for a person. It goes to stderr if stdout is reserved for JSON.
+/// Prints human-readable `text`. It goes to stderr if stdout is reserved for JSON.
 pub(super) fn print_text(setting: &RunSetting, text: &str) -> io::Result<()> {
     match &setting.interaction {
         Some(interaction) if interaction.prompt.is_json => {
@@ -71,7 +71,7 @@ pub(super) fn print_text(setting: &RunSetting, text: &str) -> io::Result<()> {
     }
 }
 
-/// Prints what follows the verdict of a run with a prompt, and returns the exit status.
+/// Prints the notes after the verdict of a run with a prompt, and returns the exit status.
 pub(super) fn conclude(setting: &RunSetting, interaction: &Interaction, verdict: &Verdict) -> Exit {
     let exit = verdict.exit_status();
     if setting.is_pause_pending() && exit.validity() == Validity::Invalid {
@@ -79,6 +79,7 @@ pub(super) fn conclude(setting: &RunSetting, interaction: &Interaction, verdict:
             "ordeal: did not pause, because only the final checks found the violation",
         );
     }
+
     let scenario = setting.directory.file(SESSION_FILE);
     if scenario.exists() {
         let program = shell_quote(&setting.rerun.program);
@@ -87,8 +88,9 @@ pub(super) fn conclude(setting: &RunSetting, interaction: &Interaction, verdict:
         let flags = String::from_iter(flags.map(|flag| format!(" {}", shell_quote(flag))));
         let line = format!("repeat these steps: {program} scenario {file}{flags}\n");
         // Printing the verdict has already reported a broken output.
-        drop(print_text(setting, &line));
+        let _ = print_text(setting, &line);
     }
+
     match interaction.prompt.ending() {
         Some(Ending::Failed(of_line)) => {
             let exit = exit.worse(of_line);
@@ -114,7 +116,7 @@ pub(super) fn conclude(setting: &RunSetting, interaction: &Interaction, verdict:
             let reply = Reply::ok(exit)
                 .with("exit_code", exit.code())
                 .with("directory", setting.directory.path().to_string_lossy());
-            drop(print_document(&reply.to_json_line()));
+            let _ = print_document(&reply.to_json_line());
             exit
         }
         _ => exit,

@@ -1,12 +1,9 @@
-//! Episodes as the source of a plan's faults.
+//! The episodes of a plan, with their settings.
 
-use super::{FaultKeys, FaultPolicy, FaultSource, Faults};
 use crate::config::names;
-use crate::plan::{Plan, PlanError};
-use ordeal_checker::render::counted;
-use ordeal_nemesis::internal::{Demand, Episode, FaultPlan, Theme, possible_faults};
+use crate::plan::error::PlanError;
+use ordeal_nemesis::internal::{ClusterModel, Demand, Episode, FaultPlan, Theme, possible_faults};
 use serde::{Deserialize, Serialize};
-use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 /// The plan keys that belong to episodes. A plan without episodes has none of them.
@@ -47,89 +44,30 @@ impl Episodes {
         let played = self.list.iter().map(|episode| episode.theme.as_str());
         defined.chain(played).collect()
     }
-}
 
-pub(super) fn count_rounds(episodes: &[Episode]) -> usize {
-    episodes.iter().map(|episode| episode.rounds.len()).sum()
-}
-
-impl FaultSource for Episodes {
-    fn policy(&self) -> FaultPolicy {
-        FaultPolicy {
-            is_timed: self.fills_time(),
-            requires_data_failover: self.must_fail_over == Some(true),
-            ..FaultPolicy::EPISODES
-        }
-    }
-
-    fn possible(&self, _: &Plan) -> Cow<'_, FaultPlan> {
-        Cow::Borrowed(&self.possible)
-    }
-
-    fn keys(&self) -> FaultKeys {
-        FaultKeys {
-            // If every round was removed, `fault = []` keeps a rerun from generating new ones.
-            schedule: self.list.is_empty().then(FaultPlan::default),
-            scenario: None,
-            episodes: self.clone(),
-        }
-    }
-
-    fn checked(&self, plan: &Plan) -> Result<Faults, PlanError> {
-        let model = plan.model();
+    /// Validates the episodes after they were read, packed or edited, and derives their possible
+    /// faults.
+    ///
+    /// # Errors
+    /// If a step is invalid in `model`, or if a correct cluster might not survive the faults and
+    /// `allows_unsurvivable` is false.
+    pub(in crate::plan) fn checked(
+        mut self,
+        model: &ClusterModel,
+        allows_unsurvivable: bool,
+    ) -> Result<Self, PlanError> {
         for name in self.list.iter().flat_map(|episode| &episode.workloads) {
             names::workload(name)?;
         }
+
         let possible =
-            possible_faults(&self.list, self.fills_time(), &model).map_err(PlanError::Invalid)?;
-        if !plan.injection.unsurvivable
-            && let Some(why) = possible.unsurvivable
-        {
+            possible_faults(&self.list, self.fills_time(), model).map_err(PlanError::Invalid)?;
+        if !allows_unsurvivable && let Some(why) = possible.unsurvivable {
             return Err(PlanError::Invalid(format!(
                 "{why}, or add --unsurvivable (in a plan: `unsurvivable = true`)"
             )));
         }
-        Ok(Faults::Episodes(Episodes {
-            possible: possible.faults,
-            ..self.clone()
-        }))
-    }
-
-    fn episodes(&self) -> &[Episode] {
-        &self.list
-    }
-
-    fn omitted_themes(&self) -> BTreeMap<String, String> {
-        self.omitted_themes.clone()
-    }
-
-    fn availability(&self) -> Option<Demand> {
-        self.availability
-    }
-
-    fn header(&self, plan: &Plan) -> Vec<(&'static str, String)> {
-        let rounds = counted(count_rounds(&self.list), "round");
-        let episodes = counted(self.list.len(), "episode");
-        let nemesis = &plan.injection.nemesis;
-        vec![("nemesis", format!("{nemesis}: {rounds} in {episodes}"))]
-    }
-
-    fn describe_size(&self, _: &Plan) -> String {
-        let is_repeated = self.list.len() > 1 && self.list.iter().all(|it| *it == self.list[0]);
-        let distinct = if is_repeated {
-            &self.list[..1]
-        } else {
-            &self.list[..]
-        };
-
-        let rounds = counted(count_rounds(distinct), "round");
-        let steps = || distinct.iter().flat_map(Episode::steps);
-        let faults = counted(steps().filter(|it| it.disturbs()).count(), "fault");
-        let size = format!("{rounds}, {faults}, {}", counted(steps().count(), "step"));
-        if is_repeated {
-            format!("{size}, played {} times", self.list.len())
-        } else {
-            size
-        }
+        self.possible = possible.faults;
+        Ok(self)
     }
 }

@@ -1,9 +1,8 @@
-//! A session as the source of a plan's faults, which are not known in advance.
+//! The faults of a session, which are not known in advance.
 
-use super::{FaultKeys, FaultPolicy, FaultSource, Faults};
-use crate::plan::{Plan, PlanError};
+use crate::plan::injection::ExcludedFaults;
+use crate::plan::site_limits::SiteLimits;
 use ordeal_nemesis::internal::{FaultPlan, FaultSpec, ScheduledFault};
-use std::borrow::Cow;
 
 /// The faults of a session in progress. Once it has ended, its plan has a scenario instead.
 #[derive(Clone, Debug, PartialEq)]
@@ -12,38 +11,28 @@ pub(crate) struct Session {
     pub(in crate::plan) examples: Vec<FaultSpec>,
 }
 
-impl FaultSource for Session {
-    fn policy(&self) -> FaultPolicy {
-        FaultPolicy::SESSION
-    }
-
-    /// Returns the examples that the machine has not ruled out.
-    fn possible(&self, plan: &Plan) -> Cow<'_, FaultPlan> {
-        let is_excluded = |class| plan.injection.excluded_faults.contains_key(&class);
+impl Session {
+    /// Returns the examples that are possible at the `site`, and need no `excluded` class.
+    pub(in crate::plan) fn possible(
+        &self,
+        excluded: &ExcludedFaults,
+        site: SiteLimits<'_>,
+    ) -> FaultPlan {
+        let is_excluded = |class| excluded.contains_key(&class);
         let available = self.examples.iter().filter(|fault| {
             let lacks_class = fault.needed_classes().into_iter().any(is_excluded);
-            !lacks_class && plan.site_obstacle(fault).is_none()
+            !lacks_class && site.obstacle(fault).is_none()
         });
+
+        // The examples are never injected, so their times are arbitrary.
         let faults = (1_u32..).zip(available).map(|(id, fault)| ScheduledFault {
             id,
             at_ms: id.into(),
             for_ms: 1,
             fault: fault.clone(),
         });
-        Cow::Owned(FaultPlan {
+        FaultPlan {
             faults: faults.collect(),
-        })
-    }
-
-    fn keys(&self) -> FaultKeys {
-        FaultPlan::default().keys()
-    }
-
-    fn checked(&self, _: &Plan) -> Result<Faults, PlanError> {
-        Ok(Faults::Session(self.clone()))
-    }
-
-    fn header(&self, _: &Plan) -> Vec<(&'static str, String)> {
-        vec![("nemesis", "the steps of this session".to_owned())]
+        }
     }
 }

@@ -8,10 +8,10 @@ use std::time::Duration;
 
 /// The precision of a saved pause. A script's lines follow each other faster, and so have none.
 const PAUSE_UNIT_MS: u64 = 100;
-/// The length to which a pause is cut, so that a coffee break does not slow down a test.
+/// The longest saved pause, so that the user's idle time does not slow down a test.
 const PAUSE_MAX: Duration = Duration::from_secs(10);
 
-/// The room that is kept for the steps that end a session, and for the pauses before them.
+/// The number of steps that are reserved for ending a session, including the pauses before them.
 const CLOSING_STEPS: usize = 10;
 
 /// The steps of a session so far.
@@ -32,6 +32,7 @@ impl Journal {
         {
             free_name(&mut steps, name);
         }
+
         let units = millis(pause.min(self.longest_pause())) / PAUSE_UNIT_MS;
         if units > 0 {
             let length = Duration::from_millis(units * PAUSE_UNIT_MS);

@@ -1,67 +1,69 @@
 //! Gives a plan its number of nodes.
 
-use crate::plan::error::within;
-use crate::plan::size::{LARGE, TOLERANT, size, undeclared_size};
-use crate::plan::{Draft, PlanError, themes};
+use crate::plan::draft::Draft;
+use crate::plan::error::{PlanError, within};
+use crate::plan::themes;
+use crate::plan::variation::{LARGE, TOLERANT, size, undeclared_size};
 use crate::target::Target;
 use crate::target::system::Description;
-use std::ops::RangeInclusive;
 
-const NODES: RangeInclusive<u32> = 1..=ordeal_nemesis::network::NODES_MAX as u32;
+const NODES_MAX: u32 = ordeal_nemesis::network::NODES_MAX as u32;
 
-impl Draft {
-    /// Returns the cluster size: the user's, or else that of an external cluster, or else one that
-    /// `seed` selects, or else the target's default.
-    pub(super) fn node_count(&self, target: &dyn Target, seed: u64) -> Result<u16, PlanError> {
-        let options = self.options.clone().unwrap_or_default();
-        let system = self.system.as_ref();
-        let min = system.map_or(1, |system| system.min_nodes(&options));
-        let external_count = system
-            .map(Description::external_nodes)
-            .filter(|count| *count > 0);
-        if let Some((external_count, nodes)) = external_count.zip(self.nodes)
-            && external_count != nodes
-        {
-            return Err(PlanError::Invalid(format!(
-                "the external cluster has {external_count} nodes, but `nodes` is {nodes}; remove it"
-            )));
-        }
-        let max = target.sizes().map_or(*NODES.end(), |sizes| *sizes.end());
-        let fixed_size = system.map_or(LARGE, Description::default_nodes).min(max);
-        let default = external_count.unwrap_or_else(|| {
-            let selected = self.size_for_seed(target, min, seed);
-            min.max(selected.unwrap_or(fixed_size))
-        });
-        let nodes = within("nodes", self.nodes.unwrap_or(default), min..=*NODES.end())?;
-        Ok(u16::try_from(nodes).expect("the node count is within NODES"))
+/// Returns the cluster size: the user's, or else that of an external cluster, or else one that
+/// `seed` selects, or else the target's default.
+pub(super) fn count(draft: &Draft, target: &dyn Target, seed: u64) -> Result<u16, PlanError> {
+    let system = draft.system.as_ref();
+    let external_count = system
+        .map(Description::external_nodes)
+        .filter(|count| *count > 0);
+    if let Some((external_count, nodes)) = external_count.zip(draft.nodes)
+        && external_count != nodes
+    {
+        return Err(PlanError::Invalid(format!(
+            "the external cluster has {external_count} nodes, but `nodes` is {nodes}; remove it"
+        )));
     }
 
-    /// Returns the size that `seed` selects, or `None` if the size is fixed. The target needs `min`
-    /// nodes.
-    fn size_for_seed(&self, target: &dyn Target, min: u32, seed: u64) -> Option<u32> {
-        // Flags or a binary of the user's own may be meant for the fixed default.
-        if self.node_flags.is_some() || self.node_binary.is_some() || self.lists_faults() {
-            return None;
-        }
-        let selected = match target.sizes() {
-            Some(sizes) => {
-                let largest = min.max(*sizes.end());
-                let mut smallest = min.max(*sizes.start());
-                if !self.has_default_faults() {
-                    // A named theme cannot be left out, and most themes need a failover.
-                    smallest = smallest.max(TOLERANT).min(largest);
-                }
-                size(&(smallest..=largest), seed)
+    let options = draft.options.clone().unwrap_or_default();
+    let min = system.map_or(1, |system| system.min_nodes(&options));
+    let max = target.sizes().map_or(NODES_MAX, |sizes| *sizes.end());
+    let fixed_size = system.map_or(LARGE, Description::default_nodes).min(max);
+    let default = external_count.unwrap_or_else(|| {
+        let selected = size_for_seed(draft, target, min, seed);
+        min.max(selected.unwrap_or(fixed_size))
+    });
+
+    let nodes = within("nodes", draft.nodes.unwrap_or(default), min..=NODES_MAX)?;
+    Ok(u16::try_from(nodes).expect("the node count is at most NODES_MAX"))
+}
+
+/// Returns the size that `seed` selects, or `None` if the size is fixed. The target needs `min`
+/// nodes.
+fn size_for_seed(draft: &Draft, target: &dyn Target, min: u32, seed: u64) -> Option<u32> {
+    // The user's own flags, binary or faults may rely on the fixed default.
+    if draft.node_flags.is_some() || draft.node_binary.is_some() || draft.lists_faults() {
+        return None;
+    }
+
+    let selected = match target.sizes() {
+        Some(sizes) => {
+            let largest = min.max(*sizes.end());
+            let mut smallest = min.max(*sizes.start());
+            if !draft.has_default_faults() {
+                // A named theme cannot be left out, and most themes need a failover.
+                smallest = smallest.max(TOLERANT).min(largest);
             }
-            None if self.system.as_ref().is_some_and(Description::has_roles) => return None,
-            None => min.max(undeclared_size(seed)),
-        };
-        let model = self.model(u16::try_from(selected).ok()?);
-        // The user's themes may name nodes that a small cluster lacks.
-        let mut own_themes = self.theme.iter().flatten();
-        let fits = own_themes.all(|theme| themes::check(theme, &model).is_ok());
-        (fits && self.has_episodes(&model)).then_some(selected)
-    }
+            size(&(smallest..=largest), seed)
+        }
+        None if draft.system.as_ref().is_some_and(Description::has_roles) => return None,
+        None => min.max(undeclared_size(seed)),
+    };
+
+    // The user's themes may name nodes that a small cluster lacks.
+    let model = draft.model(u16::try_from(selected).ok()?);
+    let mut own_themes = draft.theme.iter().flatten();
+    let fits = own_themes.all(|theme| themes::check(theme, &model).is_ok());
+    (fits && draft.has_episodes(&model)).then_some(selected)
 }
 
 #[cfg(test)]

@@ -2,7 +2,8 @@
 
 use super::*;
 use crate::plan::SCENARIOS;
-use crate::plan::draft::{HIDDEN_KEYS, parse};
+use crate::plan::draft::HIDDEN_KEYS;
+use crate::plan::files::parse;
 use crate::plan::layer::tests::apply as over;
 use crate::target::NodeSpec;
 use crate::target::system::Protocol;
@@ -85,7 +86,7 @@ fn scenario_rejects_data_loss_near_another_fault() {
         )
     };
     let close = parse(&steps(""), Path::new("close.toml")).unwrap();
-    insta::assert_snapshot!(close.validate(&Targets::default(), || 7).unwrap_err());
+    insta::assert_snapshot!(validate(close, &Targets::default(), || 7).unwrap_err());
     plan(&steps("[[scenario.step]]\nwait = '4s'\n")).unwrap();
     plan(&format!("unsurvivable = true\n{}", steps(""))).unwrap();
 }
@@ -187,7 +188,7 @@ fn old_style_target_is_stored_as_released() {
     let mut draft = draft(released);
     // Generate the exclusions again, but keep the faults, which a later planner may change.
     let faults = draft.fault.take().unwrap();
-    let mut plan = draft.validate(&Targets::default(), || 7).unwrap();
+    let mut plan = validate(draft, &Targets::default(), || 7).unwrap();
     let faults = faults
         .iter()
         .map(|planned| planned.with(planned.fault.parse().unwrap()));
@@ -261,7 +262,7 @@ fn plans_fuzzed() {
     fuzz("plans", samples(), |text| {
         let read = |text: &str| {
             let draft = parse(text, Path::new("plan.toml"));
-            draft.and_then(|draft| draft.validate(&Targets::default(), || 7))
+            draft.and_then(|draft| validate(draft, &Targets::default(), || 7))
         };
         let plan = match read(text) {
             Ok(plan) => plan,

@@ -25,16 +25,20 @@ pub(super) struct Conclusion {
 
 impl Conclusion {
     pub(super) fn of(shrink: &Shrink) -> Self {
-        let with_result = |wanted: bool| {
-            let faults = shrink.faults().into_iter();
-            faults
-                .filter_map(|(fault, is_necessary)| (is_necessary == wanted).then_some(fault))
-                .collect()
-        };
+        let mut necessary = Vec::new();
+        let mut others = Vec::new();
+        for (fault, is_necessary) in shrink.faults() {
+            if is_necessary {
+                necessary.push(fault);
+            } else {
+                others.push(fault);
+            }
+        }
+        let plan = shrink.best().clone();
         Conclusion {
-            plan: shrink.best().clone(),
-            necessary: with_result(true),
-            others: with_result(false),
+            plan,
+            necessary,
+            others,
         }
     }
 
@@ -81,6 +85,7 @@ impl Conclusion {
 
             if let Some((position, ids)) = explained.filter(|_| !group.is_from_guesses()) {
                 incidents[position].necessary = Some(ids);
+                // The explained incident becomes the first, which the report shows.
                 incidents[..=position].rotate_right(1);
                 *group = Group::of(incidents).expect("the group has the explained incident");
             }
@@ -98,7 +103,7 @@ impl Conclusion {
         let played = played_faults(incident, evidence);
         let id = |fault: &PlannedFault| match fault {
             PlannedFault::Scheduled(id) => Some(*id),
-            PlannedFault::Step(step) => played.iter().find(|it| it.0 == step).map(|it| it.1),
+            PlannedFault::Step(step) => Some(played.iter().find(|fault| fault.step == step)?.id),
         };
         self.necessary.iter().map(id).collect()
     }
@@ -115,9 +120,15 @@ impl Conclusion {
     }
 }
 
-/// Returns the fault steps that led up to `incident`, each with the id that it got: those of the
-/// rounds that overlap its window or have one of its candidates, and those of their setup.
-fn played_faults<'a>(incident: &Incident, evidence: &'a Evidence) -> Vec<(&'a Step, u32)> {
+/// A step that injected a fault, and the id that the fault got.
+struct PlayedFault<'a> {
+    step: &'a Step,
+    id: u32,
+}
+
+/// Returns the faults that led up to `incident`: those of the rounds that overlap its window or
+/// have one of its candidates, and those of their setup.
+fn played_faults<'a>(incident: &Incident, evidence: &'a Evidence) -> Vec<PlayedFault<'a>> {
     let Some(time) = incident.time else {
         return Vec::new();
     };
@@ -125,12 +136,8 @@ fn played_faults<'a>(incident: &Incident, evidence: &'a Evidence) -> Vec<(&'a St
     let reports = &evidence.record.faults;
 
     let mut played = Vec::new();
-    for (record, episode) in evidence
-        .record
-        .episodes
-        .iter()
-        .zip(evidence.plan.faults.episodes())
-    {
+    let records = evidence.record.episodes.iter();
+    for (record, episode) in records.zip(evidence.plan.faults.episodes()) {
         let first_round_ns = record.rounds.first().map_or(0, |round| round.start_ns);
         let setup_ids = Vec::from_iter(reports.iter().filter_map(|report| {
             let (start_ns, _) = report.window_ns?;
@@ -140,8 +147,10 @@ fn played_faults<'a>(incident: &Incident, evidence: &'a Evidence) -> Vec<(&'a St
         }));
 
         for (round_record, round) in record.rounds.iter().zip(&episode.rounds) {
-            let has_candidate =
-                (round_record.faults.iter()).any(|id| incident.candidates.contains(id));
+            let has_candidate = round_record
+                .faults
+                .iter()
+                .any(|id| incident.candidates.contains(id));
             let overlaps = round_record.start_ns <= to.0 && from.0 <= round_record.end_ns;
             if has_candidate || overlaps {
                 played.extend(paired(&episode.setup, &setup_ids, evidence));
@@ -151,7 +160,7 @@ fn played_faults<'a>(incident: &Incident, evidence: &'a Evidence) -> Vec<(&'a St
     }
 
     // A fault that began after the first illegal result cannot have caused it.
-    played.retain(|(_, id)| {
+    played.retain(|PlayedFault { id, .. }| {
         let report = reports.iter().find(|report| report.planned.id == *id);
         report
             .and_then(|it| it.window_ns)
@@ -162,9 +171,13 @@ fn played_faults<'a>(incident: &Incident, evidence: &'a Evidence) -> Vec<(&'a St
 
 /// Pairs the faults among `steps` with the `ids` that they got. Both are in order, but a step may
 /// have been skipped, and an election injects faults of its own.
-fn paired<'a>(steps: &'a [Step], ids: &[u32], evidence: &Evidence) -> Vec<(&'a Step, u32)> {
+fn paired<'a>(steps: &'a [Step], ids: &[u32], evidence: &Evidence) -> Vec<PlayedFault<'a>> {
     let action_of = |id: u32| {
-        let report = (evidence.record.faults.iter()).find(|report| report.planned.id == id)?;
+        let report = evidence
+            .record
+            .faults
+            .iter()
+            .find(|report| report.planned.id == id)?;
         Some(first_word(&report.planned.fault.to_string()))
     };
 
@@ -175,9 +188,14 @@ fn paired<'a>(steps: &'a [Step], ids: &[u32], evidence: &Evidence) -> Vec<(&'a S
             Step::Inject { fault, .. } | Step::Admin(fault) => first_word(&fault.to_string()),
             other => first_word(&other.to_string()),
         };
-        if let Some(at) = (remaining.iter()).position(|id| action_of(*id).as_ref() == Some(&action))
+        if let Some(at) = remaining
+            .iter()
+            .position(|id| action_of(*id).as_ref() == Some(&action))
         {
-            pairs.push((step, remaining[at]));
+            pairs.push(PlayedFault {
+                step,
+                id: remaining[at],
+            });
             remaining = &remaining[at + 1..];
         }
     }

@@ -2,14 +2,15 @@
 //! finding.
 
 use crate::args::ShrinkArgs;
-use crate::campaign::{Rate, RunPool, Shrink, Tally, played_twice};
+use crate::campaign::{Rate, RunPool, Shrink, Start, Tally, played_twice};
 use crate::config::span::Span;
 use crate::failure::Failure;
 use crate::output::console::print_error_line;
-use crate::plan::Plan;
+use crate::plan::{Faults, Plan, can_be_run};
 use crate::store::confined;
 use crate::target::Targets;
 use ordeal_checker::render::counted;
+use ordeal_nemesis::internal::Episode;
 use std::collections::VecDeque;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -25,7 +26,7 @@ const MISSES_BEFORE_WIDENING: u32 = 2;
 /// The most turns of a small plan. Each doubles its repetitions.
 const TURNS_MAX: u32 = 4;
 
-/// What is known of the best plan so far.
+/// The status of the best plan so far.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Outcome {
     /// It has not shown the finding at the required rate.
@@ -36,6 +37,7 @@ pub(super) enum Outcome {
     Verified,
 }
 
+/// The search for a smaller plan that reproduces a finding.
 pub(super) struct Search<'a> {
     pub(super) args: &'a ShrinkArgs,
     pub(super) targets: &'a Targets,
@@ -56,10 +58,43 @@ pub(super) struct Search<'a> {
 
 /// Describes the size of a plan: `7 faults, 30s, 20 clients, 5 nodes`.
 pub(super) fn describe(plan: &Plan) -> String {
-    let clients = counted(plan.workers() as usize, "client");
+    let clients = counted(plan.clients.worker_count() as usize, "client");
     let nodes = counted(usize::from(plan.cluster.nodes), "node");
-    let faults = plan.faults.describe_size(plan);
-    format!("{faults}, {clients}, {nodes}")
+    format!("{}, {clients}, {nodes}", describe_faults(plan))
+}
+
+/// Describes the size of a plan's faults, in the units that shrinking can reduce.
+fn describe_faults(plan: &Plan) -> String {
+    match &plan.faults {
+        Faults::Schedule(_) | Faults::Session(_) => {
+            let faults = counted(plan.faults.scheduled().len(), "fault");
+            format!("{faults}, {}", plan.phases.time)
+        }
+        Faults::Scenario(_) => {
+            let faults = counted(plan.classes().values().sum::<usize>(), "fault");
+            format!("{faults}, {}", counted(plan.faults.steps().len(), "step"))
+        }
+        Faults::Episodes(_) => describe_episodes(plan.faults.episodes()),
+    }
+}
+
+/// Describes the size of `episodes`. If they are all equal, counts the steps of only one.
+fn describe_episodes(episodes: &[Episode]) -> String {
+    let is_repeated = episodes.len() > 1 && episodes.iter().all(|episode| *episode == episodes[0]);
+    if is_repeated {
+        let one = describe_episodes(&episodes[..1]);
+        return format!("{one}, played {} times", episodes.len());
+    }
+
+    let rounds: usize = episodes.iter().map(|episode| episode.rounds.len()).sum();
+    let steps = Vec::from_iter(episodes.iter().flat_map(Episode::steps));
+    let faults = steps.iter().filter(|step| step.disturbs()).count();
+    format!(
+        "{}, {}, {}",
+        counted(rounds, "round"),
+        counted(faults, "fault"),
+        counted(steps.len(), "step")
+    )
 }
 
 /// Rounds `time` up to whole seconds.
@@ -72,16 +107,16 @@ impl Search<'_> {
     /// `begin` starts the reduction of a plan. The best plan so far is kept if an error occurs.
     pub(super) fn run(
         &mut self,
-        starts: Vec<(String, Plan)>,
+        starts: Vec<Start>,
         begin: &dyn Fn(Plan) -> Shrink,
     ) -> Result<(), Failure> {
         self.save_best()?;
         let original = self.shrink.best().clone();
         let has_alternatives = starts.len() > 1;
 
-        let first_turns = starts.into_iter().map(|(label, plan)| (label, plan, 1));
-        let mut starts = VecDeque::from_iter(first_turns);
-        while let Some((label, plan, turn)) = starts.pop_front() {
+        let first_turn = 1;
+        let mut starts = VecDeque::from_iter(starts.into_iter().map(|start| (start, first_turn)));
+        while let Some((Start { label, plan }, turn)) = starts.pop_front() {
             if self.pool.is_over() {
                 break;
             }
@@ -92,22 +127,31 @@ impl Search<'_> {
             }
 
             self.announce(&label, &plan, None);
-            let patience = if is_original {
+            let misses_max = if is_original {
                 u32::MAX
             } else {
                 MISSES_BEFORE_WIDENING
             };
-            let (reaches_rate, tally) = self.try_plan(&plan, patience)?;
+            let (reaches_rate, tally) = self.try_plan(&plan, misses_max)?;
 
-            // A small plan may only lack chances. One that has shown the finding gets more of them
-            // right after the next plan, which is wider. The others wait for their next turn.
+            // A small plan may just have too few repetitions, so it is tried again with more. If it
+            // has shown the finding, that happens right after the next plan, and otherwise last.
             let has_turn_left = !is_original && turn < TURNS_MAX;
             if let Some(longer) = self.longer(&plan, &tally).filter(|_| has_turn_left) {
                 let position = match tally.rate.hits {
                     0 => starts.len(),
                     _ => starts.len().min(1),
                 };
-                starts.insert(position, (label, longer, turn + 1));
+                starts.insert(
+                    position,
+                    (
+                        Start {
+                            label,
+                            plan: longer,
+                        },
+                        turn + 1,
+                    ),
+                );
             }
 
             // A short plan that sometimes shows the finding is worth more than the original.
@@ -129,13 +173,15 @@ impl Search<'_> {
     fn can_afford_original(&self) -> bool {
         let hits_needed = (self.args.times * u32::from(self.args.rate)).div_ceil(100);
         let turns = hits_needed.div_ceil((self.jobs)().into());
-        (self.pool.time_left()).is_none_or(|left| left >= self.original_took * turns)
+        self.pool
+            .time_left()
+            .is_none_or(|left| left >= self.original_took * turns)
     }
 
     /// Returns `plan` with twice its repetitions, if its runs took under half of the original's.
     fn longer(&self, plan: &Plan, tally: &Tally) -> Option<Plan> {
         let has_room = tally.runs() > 0 && 2 * tally.mean_duration() < self.original_took;
-        played_twice(plan).filter(|longer| has_room && longer.can_be_run(self.targets))
+        played_twice(plan).filter(|longer| has_room && can_be_run(longer, self.targets))
     }
 
     /// Tries the reductions, while the budget leaves time for one and for the verification. The
@@ -187,42 +233,40 @@ impl Search<'_> {
             let mut tally = (self.measure)(self.shrink.best(), &is_enough)?;
             match reaches(&tally) {
                 None => break,
-                Some(false) if self.shrink.give_up() => {
-                    print_error_line("  too rare after all; going back to the previous plan");
-                    self.save_best()?;
-                }
-                Some(reaches_rate) => {
-                    if reaches_rate {
-                        self.outcome = Outcome::Verified;
-                    } else {
-                        // Nothing else is left, so all runs of this plan count.
-                        tally.extend(self.shrink.tally().clone());
-                        let overall = strict(&tally, needs_coverage);
-                        let is_reached = overall.reaches(required, overall.runs) == Some(true);
-                        self.outcome = if is_reached {
-                            Outcome::Verified
-                        } else {
-                            Outcome::NotReproduced
-                        };
+                Some(true) => self.outcome = Outcome::Verified,
+                Some(false) => {
+                    let has_previous_plan = self.shrink.give_up();
+                    if has_previous_plan {
+                        print_error_line("  too rare after all; going back to the previous plan");
+                        self.save_best()?;
+                        continue;
                     }
-                    self.shrink.seen(tally);
-                    break;
+
+                    // No other plan is left, so all runs of this one count.
+                    tally.extend(self.shrink.tally().clone());
+                    let overall = strict(&tally, needs_coverage);
+                    self.outcome = match overall.reaches(required, overall.runs) {
+                        Some(true) => Outcome::Verified,
+                        _ => Outcome::NotReproduced,
+                    };
                 }
             }
+            self.shrink.seen(tally);
+            break;
         }
         Ok(())
     }
 
     /// Returns whether `plan` reproduces the finding at the required rate, and its runs. Gives up
-    /// if none of the first `patience` runs has it.
-    fn try_plan(&self, plan: &Plan, patience: u32) -> Result<(bool, Tally), Failure> {
+    /// if none of the first `misses_max` runs has it.
+    fn try_plan(&self, plan: &Plan, misses_max: u32) -> Result<(bool, Tally), Failure> {
         let required = self.args.rate;
         let times = self.args.times;
         let needs_coverage = self.needs_coverage;
         let reaches = |tally: &Tally| strict(tally, needs_coverage).reaches(required, times);
         let is_enough = |tally: &Tally| {
             report(tally, times);
-            reaches(tally).is_some() || tally.rate.hits == 0 && tally.runs() >= patience
+            reaches(tally).is_some() || tally.rate.hits == 0 && tally.runs() >= misses_max
         };
         let tally = (self.measure)(plan, &is_enough)?;
         Ok((reaches(&tally) == Some(true), tally))
@@ -234,7 +278,7 @@ impl Search<'_> {
         self.shrink.tally().mean_duration() * turns
     }
 
-    /// Prints what is tried next. If `remaining` candidates follow, adds an estimate of the time.
+    /// Prints the next candidate. If `remaining` candidates follow, adds an estimate of the time.
     fn announce(&self, label: &str, plan: &Plan, remaining: Option<usize>) {
         let mut line = format!("trying: {label} ({})", describe(plan));
         if let Some(remaining) = remaining {
@@ -289,12 +333,19 @@ fn write(mut plan: Plan, path: &Path) -> io::Result<()> {
 mod tests {
     use super::*;
     use crate::args::{Cli, Command};
-    use crate::plan::{self, Draft};
+    use crate::plan::{self, Draft, validate};
     use crate::target::system::Description;
     use clap::Parser;
     use std::cell::Cell;
     use std::fs;
     use std::time::Instant;
+
+    #[test]
+    fn size_of_a_scenario_counts_faults_and_steps() {
+        let text = "[scenario]; name = 'x'; summary = 'y'; step = ['inject pause n1', 'heal all']";
+        let plan = crate::tests::plan(text).unwrap();
+        assert_eq!(describe_faults(&plan), "1 fault, 2 steps");
+    }
 
     /// The end of a search.
     struct Searched {
@@ -346,7 +397,12 @@ mod tests {
             outcome: Outcome::NotReproduced,
         };
         let starts = smaller.iter().cloned().chain([plan]);
-        let starts = starts.map(|plan| (String::new(), plan)).collect();
+        let starts = starts
+            .map(|plan| Start {
+                label: String::new(),
+                plan,
+            })
+            .collect();
         let result = search.run(starts, &|plan| Shrink::of(plan, &[]));
         let best = search.shrink.best().to_toml();
         assert_eq!(fs::read_to_string(&search.path).unwrap(), best);
@@ -444,7 +500,7 @@ mod tests {
             system: Some(Description::read(&target).unwrap()),
             ..Draft::default()
         };
-        let plan = draft.validate(&Targets::default(), || 7).unwrap();
+        let plan = validate(draft, &Targets::default(), || 7).unwrap();
         fs::create_dir(&kept).unwrap();
         write(plan, &kept.join("plan.toml")).unwrap();
         fs::remove_dir_all(target).unwrap();

@@ -1,21 +1,75 @@
-//! Renders the results of `ordeal check` for the terminal.
+//! The results of `ordeal check`, as JSON and as text for the terminal.
 
-use super::{CheckedFile, FileOutcome, truncated_line_warning};
+use super::truncated_line_warning;
 use crate::failure::Failure;
 use crate::output::console::print_error_line;
 use crate::output::printable;
 use crate::report::{Summary, summary_text};
-use crate::verdict::{AxisVerdict, Exit};
+use crate::verdict::{AxisVerdict, Exit, Verdict};
 use ordeal_checker::finding::Finding;
+use ordeal_checker::format::Format;
 use ordeal_checker::internal::Cycle;
 use ordeal_checker::render::counted;
 use ordeal_checker::verdict::Validity;
 use ordeal_workloads::Axis;
+use serde::Serialize;
 use std::fmt::Write as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// The statuses in the list of several files, in the order in which they are counted.
 const STATUSES: [&str; 4] = ["valid", "undecided", "failed", "rejected"];
+
+/// The result of checking one file or run directory, as `--json` prints it.
+#[derive(Serialize)]
+pub(super) struct CheckedFile {
+    pub(super) path: PathBuf,
+    pub(super) validity: Validity,
+    pub(super) format: String,
+    /// The model or workload that the history was checked against.
+    #[serde(rename = "judged_as")]
+    pub(super) checked_as: String,
+    /// The options that were inferred because the user omitted them.
+    pub(super) guessed: Vec<&'static str>,
+    pub(super) events: usize,
+    /// The number of the last line, if it was truncated and therefore ignored.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) torn_line: Option<usize>,
+    /// A caveat about the run that the history belongs to.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) note: Option<&'static str>,
+    /// Remarks on how the file was read, such as what determined the order of its events.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(super) notes: Vec<String>,
+    pub(super) findings: Vec<Finding>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) explanation: Option<String>,
+    /// The full verdict, if the argument was a run directory.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) verdict: Option<Verdict>,
+    /// The terminal rendering of `verdict`.
+    #[serde(skip)]
+    pub(super) verdict_text: Option<String>,
+    /// The workload, if this is the history of a run.
+    #[serde(skip)]
+    pub(super) workload: Option<String>,
+    /// The axis of each of `findings`. A finding without an entry is a consistency finding.
+    #[serde(skip)]
+    pub(super) axes: Vec<Axis>,
+}
+
+/// The outcome for one command-line argument.
+#[derive(Serialize)]
+#[serde(untagged)]
+pub(super) enum FileOutcome {
+    Checked(Box<CheckedFile>),
+    /// The file could not be checked.
+    Rejected {
+        path: PathBuf,
+        error: String,
+        #[serde(skip)]
+        exit: Exit,
+    },
+}
 
 impl FileOutcome {
     pub(super) fn exit(&self) -> Exit {
@@ -64,7 +118,7 @@ fn status_of(exit: Exit) -> &'static str {
     }
 }
 
-/// Writes the first cycle in the anomalies of `outcomes` to `path`, or says that there is none.
+/// Writes the first cycle in the anomalies of `outcomes` to `path`, or reports that there is none.
 pub(super) fn write_dot(outcomes: &[FileOutcome], path: &Path) -> Result<(), Failure> {
     let findings = outcomes.iter().flat_map(|outcome| match outcome {
         FileOutcome::Checked(file) => &file.findings[..],
@@ -85,6 +139,32 @@ pub(super) fn write_dot(outcomes: &[FileOutcome], path: &Path) -> Result<(), Fai
 }
 
 impl CheckedFile {
+    /// Creates the result for the history of a run from the `findings` of its workload.
+    pub(super) fn of_run(
+        path: PathBuf,
+        workload: &str,
+        events: usize,
+        findings: Vec<Finding>,
+    ) -> Self {
+        CheckedFile {
+            path,
+            validity: Validity::worst(findings.iter().map(|finding| finding.validity)),
+            format: Format::Jsonl.to_string(),
+            checked_as: format!("a run's {workload} workload"),
+            guessed: Vec::new(),
+            events,
+            torn_line: None,
+            note: None,
+            notes: Vec::new(),
+            findings,
+            explanation: None,
+            verdict: None,
+            verdict_text: None,
+            workload: Some(workload.to_owned()),
+            axes: Vec::new(),
+        }
+    }
+
     fn exit(&self) -> Exit {
         match (&self.verdict, self.validity) {
             (Some(verdict), _) => verdict.exit_status(),
@@ -112,6 +192,7 @@ impl CheckedFile {
         let consistency = AxisVerdict::of(self.findings_on(Axis::Consistency));
         let durability = self.findings_on(Axis::Durability);
         let durability = (!durability.is_empty()).then(|| AxisVerdict::of(durability));
+
         let (subject, name) = match &self.workload {
             Some(workload) => ("workload", workload.as_str()),
             None => ("model", self.checked_as.as_str()),
@@ -133,6 +214,7 @@ impl CheckedFile {
             .chain(self.notes.clone())
             .map(|note| ("note", note))
             .collect();
+
         let inferred = match self.guessed.as_slice() {
             [] => String::new(),
             options => format!("; {} inferred", options.join(" and ")),
@@ -169,6 +251,7 @@ pub(super) fn table(outcomes: &[FileOutcome]) -> String {
             printable::path(path)
         );
     }
+
     let counts = STATUSES.map(|status| {
         let matching = outcomes.iter().filter(|outcome| outcome.status() == status);
         format!("{} {status}", matching.count())
