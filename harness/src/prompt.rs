@@ -103,6 +103,7 @@ impl Prompt {
                 }
                 Some(Input::Line(line)) => Request::parse(&line),
             };
+
             *self.activity.lock() = Activity::Executing;
             let reply = match request {
                 Ok(Request::Quit) => break Ending::Quit,
@@ -111,6 +112,8 @@ impl Prompt {
             };
             *self.activity.lock() = Activity::Idle;
             self.show(&reply, line_number);
+
+            // A script ends at its first error, whereas a person can try again.
             if let Some(mistake) = reply.mistake
                 && self.terminal.is_none()
                 && !is_stopped()
@@ -159,7 +162,7 @@ impl Prompt {
         if !self.is_json {
             for line in text.lines() {
                 // A closed output must not keep the faults from being healed.
-                drop(print(&format!("  {line}\n")));
+                let _ = print(&format!("  {line}\n"));
             }
         }
     }
@@ -167,7 +170,7 @@ impl Prompt {
     fn show(&self, reply: &Reply, line_number: usize) {
         let message = &reply.message;
         if self.is_json {
-            drop(print_document(&reply.to_json_line()));
+            let _ = print_document(&reply.to_json_line());
         } else if reply.mistake.is_none() {
             self.show_progress(message);
         } else if self.is_interactive() {

@@ -43,7 +43,7 @@ use std::time::SystemTime;
 /// evidence.
 const FREE_BYTES_MIN: u64 = 1 << 20;
 
-/// The subdirectory of a node's directory that holds what the node reports about itself.
+/// The subdirectory of a node's directory for the node's reports about itself.
 pub(crate) const TRACE_DIR: &str = "trace";
 
 /// The directory of one run.
@@ -97,6 +97,7 @@ impl RunDirectory {
         let path = path
             .canonicalize()
             .map_err(error_context("resolve the directory", &path))?;
+
         let held = lock_directory(&path).map_err(error_context("open the directory", &path))?;
         link_latest(&runs, &path)?;
         Ok(RunDirectory {
@@ -111,12 +112,14 @@ impl RunDirectory {
     /// If the directory or the link cannot be removed.
     pub(crate) fn discard(&self) -> io::Result<()> {
         fs::remove_dir_all(&self.path)?;
+
         let runs = self.path.parent().unwrap_or(&self.path);
         let latest = runs.join("latest");
-        // Another run may have started since.
+        // The link resolves only if another run has started since.
         if latest.exists() {
             return Ok(());
         }
+
         let entries = fs::read_dir(runs)?.flatten().map(|entry| entry.path());
         match entries.filter(|run| run.join("plan.toml").is_file()).max() {
             Some(last) => link_latest(runs, &last).map_err(io::Error::other),
@@ -270,12 +273,10 @@ impl RunDirectory {
     /// Raises the alarm shortly before the disk is full. The nodes write their own logs, which
     /// would otherwise be truncated silently.
     pub(crate) fn check_free_space(&self) {
-        let Some(free_space) = self
-            .free_space()
-            .filter(|free_space| *free_space < FREE_BYTES_MIN)
-        else {
+        let Some(free_space) = self.free_space().filter(|bytes| *bytes < FREE_BYTES_MIN) else {
             return;
         };
+
         let message = format!("No space left on device ({} free)", size(free_space));
         let full = io::Error::new(io::ErrorKind::StorageFull, message);
         let path = self.file("history.jsonl");
@@ -286,9 +287,9 @@ impl RunDirectory {
     /// Makes the nodes' data files sparse, without changing their contents. All nodes must have
     /// exited.
     pub(crate) fn sparsify_node_data(&self) {
-        node_data(&self.path)
-            .iter()
-            .for_each(|data| packing::pack(data));
+        for data in node_data(&self.path) {
+            packing::pack(&data);
+        }
     }
 
     /// Removes the nodes' data and trace directories, which are useful only for debugging a
@@ -318,13 +319,15 @@ pub(crate) fn node_data(run: &Path) -> Vec<PathBuf> {
         path.symlink_metadata()
             .is_ok_and(|metadata| metadata.is_dir())
     };
-    let nodes = Some(run.join("nodes")).filter(is_directory);
-    let nodes = nodes.into_iter().flat_map(fs::read_dir).flatten().flatten();
-    let nodes = nodes.map(|node| node.path()).filter(is_directory);
-    nodes
-        .flat_map(|node| NODE_OWNED.map(|name| node.join(name)))
-        .filter(is_directory)
-        .collect()
+    let nodes = run.join("nodes");
+    if !is_directory(&nodes) {
+        return Vec::new();
+    }
+
+    let entries = fs::read_dir(nodes).into_iter().flatten().flatten();
+    let node_directories = entries.map(|entry| entry.path()).filter(is_directory);
+    let owned = node_directories.flat_map(|node| NODE_OWNED.map(|name| node.join(name)));
+    owned.filter(is_directory).collect()
 }
 
 /// Creates the directory `name` in `runs`. If it exists, for example because two runs started in

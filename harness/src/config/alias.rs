@@ -121,10 +121,12 @@ impl<T> Resolver<'_, T> {
             self.spellings.insert(spelled);
             return Ok(alias.new);
         }
+
         if let Some(field) = self.fields.iter().find(|field| **field == key) {
             self.spellings.insert(field);
             return Ok(field);
         }
+
         let fields = self.fields.iter();
         let listed = fields.filter(|field| !self.hidden.unlisted.contains(field));
         let listed: Vec<String> = listed.map(|field| format!("`{field}`")).collect();

@@ -1,4 +1,4 @@
-//! Recognizes the kind of a file, so that a reader that rejects it can say where it belongs.
+//! Recognizes the kind of a file, so that the error of a reader can name the right command.
 
 use super::names;
 use crate::output::printable;
@@ -48,7 +48,7 @@ const KEYS: [(FileKind, &str); 7] = [
     (FileKind::KnownFindings, "finding reason cause message"),
 ];
 
-/// Returns what the file at `path` is and how to use it, if it clearly has none of the `accepted`
+/// Describes the kind of the file at `path` and its use, if it clearly has none of the `accepted`
 /// kinds. This is a guess, so call it only after a reader has rejected the file.
 pub(crate) fn misplaced(path: &Path, accepted: &[FileKind]) -> Option<String> {
     let found = FileKind::of_file(path).filter(|kind| !accepted.contains(kind))?;
@@ -56,6 +56,7 @@ pub(crate) fn misplaced(path: &Path, accepted: &[FileKind]) -> Option<String> {
     if !names::is_path(&file) {
         file.insert_str(0, "./");
     }
+
     let (noun, usage) = found.noun_and_usage();
     let (expected, _) = accepted.first()?.noun_and_usage();
     let usage = usage.replace("FILE", &file);
@@ -71,6 +72,7 @@ impl FileKind {
         let mut bytes = Vec::new();
         let file = File::open(path).ok()?;
         file.take(BYTES_MAX).read_to_end(&mut bytes).ok()?;
+
         let name = path.file_name()?.to_string_lossy();
         if name.starts_with("history.") && (name.ends_with(".gz") || name.ends_with(".zst")) {
             return Some(Self::History);
@@ -105,6 +107,7 @@ impl FileKind {
                 .filter(|key| table.contains_key(*key))
                 .count()
         };
+
         let mut ranking = KEYS.map(|(kind, keys)| (kind, count(keys)));
         ranking.sort_by_key(|(_, count)| Reverse(*count));
         match ranking {

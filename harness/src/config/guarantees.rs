@@ -1,4 +1,5 @@
-//! What a system guarantees: a level for each workload, and which acknowledged writes it may lose.
+//! The guarantees of a system: a level for each workload, and the acknowledged writes that it may
+//! lose.
 //!
 //! A target declares its guarantees, its options may replace some, and flags override the result.
 //! The plan records the outcome, so a later check of the run needs nothing else.
@@ -25,13 +26,13 @@ pub(crate) struct Guarantees {
     /// The fault classes to which `loss_window` is limited, if any.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) loss_faults: BTreeSet<FaultKind>,
-    /// What the system's documents say about losses that no window bounds. They remain violations,
-    /// and the verdict quotes this text.
+    /// The system's own documentation of losses that no window bounds. They remain violations, and
+    /// the verdict quotes this text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) documented_loss: Option<String>,
 }
 
-/// A key of the table that is none of its fields, and so must name a workload.
+/// A key of the table that is not one of its fields, and so must name a workload.
 #[derive(PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 #[serde(try_from = "String")]
 struct LevelKey(WorkloadName);
@@ -76,6 +77,19 @@ impl Guarantees {
     /// Replaces each entry that one of `overrides` sets. If several of them set the same entry, the
     /// result promises only what all of them do.
     pub(crate) fn replaced_by(mut self, overrides: &[&Guarantees]) -> Guarantees {
+        self.replace_levels(overrides);
+        self.replace_loss_window(overrides);
+        if let Some(text) = overrides
+            .iter()
+            .find_map(|table| table.documented_loss.as_ref())
+        {
+            self.documented_loss = Some(text.clone());
+        }
+        self
+    }
+
+    /// Gives each workload in `overrides` the strictest level that all of its levels there imply.
+    fn replace_levels(&mut self, overrides: &[&Guarantees]) {
         let mut promises: BTreeMap<WorkloadName, Vec<Level>> = BTreeMap::new();
         for (workload, level) in overrides.iter().flat_map(|table| &table.levels) {
             promises.entry(*workload).or_default().push(*level);
@@ -88,20 +102,22 @@ impl Guarantees {
             let common = common.unwrap_or(Level::Eventual);
             self.levels.insert(workload, common);
         }
+    }
+
+    /// Takes the longest loss window of `overrides`, for the faults of all their windows.
+    fn replace_loss_window(&mut self, overrides: &[&Guarantees]) {
         let windows = Vec::from_iter(overrides.iter().filter(|table| table.loss_window.is_some()));
-        if let Some(longest) = windows.iter().map(|table| table.loss_window).max() {
-            let is_limited = windows.iter().all(|table| !table.loss_faults.is_empty());
+        let Some(longest) = windows.iter().map(|table| table.loss_window).max() else {
+            return;
+        };
+        self.loss_window = longest;
+
+        // A window that names no faults applies to all of them.
+        self.loss_faults.clear();
+        if windows.iter().all(|table| !table.loss_faults.is_empty()) {
             let faults = windows.iter().flat_map(|table| &table.loss_faults);
-            self.loss_window = longest;
-            // A window that names no faults applies to all of them.
-            self.loss_faults.clear();
-            if is_limited {
-                self.loss_faults.extend(faults.copied());
-            }
+            self.loss_faults.extend(faults.copied());
         }
-        let mut texts = overrides.iter().map(|table| table.documented_loss.clone());
-        self.documented_loss = texts.find_map(|text| text).or(self.documented_loss);
-        self
     }
 
     /// Keeps only the levels of `workloads`, and gives the strictest level to those without one.
@@ -127,6 +143,7 @@ impl Guarantees {
         let mut requested = requested.0.clone();
         // Levels that name their workload come last, so that they overwrite the others.
         requested.sort_by_key(|(workload, _)| workload.is_some());
+
         let mut applied = Vec::new();
         for &(named, level) in &requested {
             let closest = |name: &WorkloadName| Some((*name, closest_level(*name, level)?));
@@ -134,31 +151,30 @@ impl Guarantees {
                 Some(name) => {
                     let level = meaning(name, level);
                     check_level(name, level)?;
-                    applied.extend(workloads.contains(&name).then_some((name, level)));
+                    if workloads.contains(&name) {
+                        applied.push((name, level));
+                    }
                 }
                 None => applied.extend(workloads.iter().filter_map(closest)),
             }
         }
+        if !applied.is_empty() {
+            self.levels.extend(applied);
+            return Ok(());
+        }
+
         let all = join(workloads);
-        let rejected = if applied.is_empty() {
-            requested.first()
-        } else {
-            None
-        };
-        match (rejected, workloads) {
-            (None, _) => self.levels.extend(applied),
+        match (requested.first(), workloads) {
+            (None, _) => Ok(()),
             (Some((Some(name), _)), _) => {
-                return Err(format!("the run has no {name} workload, only {all}"));
+                Err(format!("the run has no {name} workload, only {all}"))
             }
             // This error lists the levels that the workload has.
-            (Some((None, level)), [only]) => check_level(*only, *level)?,
-            (Some((None, level)), _) => {
-                return Err(format!(
-                    "{level} applies to none of the run's workloads ({all}); remove it"
-                ));
-            }
+            (Some((None, level)), [only]) => check_level(*only, *level),
+            (Some((None, level)), _) => Err(format!(
+                "{level} applies to none of the run's workloads ({all}); remove it"
+            )),
         }
-        Ok(())
     }
 
     /// Sets the loss window for all fault classes. A window of zero removes it.

@@ -9,39 +9,36 @@ use serde::{Deserialize, Serialize};
 use std::ffi::OsStr;
 use std::fmt;
 
-/// Elle's names for consistency models. Each row has:
-///
-/// 1. A level of ordeal.
-/// 2. Elle's other names for that level.
-/// 3. The models that ordeal does not check, and for which this is the weakest level that implies
-///    them.
-const ELLE_NAMES: [(&str, &str, &str); 12] = [
-    ("read-uncommitted", "PL-1", ""),
-    ("read-committed", "PL-2", ""),
-    ("read-atomic", "", "monotonic-atomic-view"),
+/// Elle's other names for the levels that ordeal checks: each level, and its synonyms.
+const ELLE_SYNONYMS: [(&str, &str); 10] = [
+    ("read-uncommitted", "PL-1"),
+    ("read-committed", "PL-2"),
+    ("snapshot-isolation", "PL-SI"),
+    ("repeatable-read", "PL-2.99"),
+    ("serializable", "conflict-serializable PL-3"),
+    ("strong-session-read-uncommitted", "strong-session-PL-1"),
+    ("strong-session-read-committed", "strong-session-PL-2"),
+    ("strong-read-uncommitted", "strong-PL-1"),
+    ("strong-read-committed", "strong-PL-2"),
+    ("strict-serializable", "strong-serializable PL-SS"),
+];
+
+/// The models of Elle that ordeal does not check: the weakest level that implies them, and their
+/// names.
+const ELLE_UNCHECKED: [(&str, &str); 5] = [
+    ("read-atomic", "monotonic-atomic-view"),
     (
         "snapshot-isolation",
-        "PL-SI",
         "consistent-view cursor-stability forward-consistent-view monotonic-snapshot-read \
          monotonic-view parallel-snapshot-isolation prefix update-atomic ROLA PL-2+ PL-2L PL-CS \
          PL-FCV PL-MSR",
     ),
-    ("repeatable-read", "PL-2.99", ""),
     (
         "serializable",
-        "conflict-serializable PL-3",
         "update-serializable view-serializable PL-3U",
     ),
-    ("strong-session-read-uncommitted", "strong-session-PL-1", ""),
-    ("strong-session-read-committed", "strong-session-PL-2", ""),
-    ("strong-read-uncommitted", "strong-PL-1", ""),
-    ("strong-read-committed", "strong-PL-2", ""),
-    (
-        "strict-serializable",
-        "strong-serializable PL-SS",
-        "session-serializable 1SR",
-    ),
-    ("sequential", "", "PRAM"),
+    ("strict-serializable", "session-serializable 1SR"),
+    ("sequential", "PRAM"),
 ];
 
 /// The value of `--level`: a comma-separated list of levels, each of which may name its workload,
@@ -68,22 +65,20 @@ pub(crate) enum LevelError {
 /// Translates one of Elle's names, with or without its colon. Other names are returned unchanged.
 fn translate(text: &str) -> Result<&str, LevelError> {
     let name = text.strip_prefix(':').unwrap_or(text);
-    let is_in = |names: &str| {
-        let mut names = names.split_whitespace();
-        names.any(|known| known.eq_ignore_ascii_case(name))
+    let level_in = |table: &[(&'static str, &str)]| {
+        let has_name = |names: &str| {
+            let mut names = names.split_whitespace();
+            names.any(|known| known.eq_ignore_ascii_case(name))
+        };
+        let (level, _) = table.iter().find(|(_, names)| has_name(names))?;
+        Some(*level)
     };
-    for (level, synonyms, weaker) in ELLE_NAMES {
-        if is_in(synonyms) {
-            return Ok(level);
-        }
-        if is_in(weaker) {
-            return Err(LevelError::Unchecked {
-                name: name.to_owned(),
-                stronger: level,
-            });
-        }
+
+    if let Some(stronger) = level_in(&ELLE_UNCHECKED) {
+        let name = name.to_owned();
+        return Err(LevelError::Unchecked { name, stronger });
     }
-    Ok(name)
+    Ok(level_in(&ELLE_SYNONYMS).unwrap_or(name))
 }
 
 fn level_names() -> impl Iterator<Item = &'static str> {
@@ -200,7 +195,7 @@ mod tests {
         ] {
             assert_eq!(parse(name).as_deref(), Ok(level));
         }
-        for (level, ..) in ELLE_NAMES {
+        for (level, _) in ELLE_SYNONYMS.into_iter().chain(ELLE_UNCHECKED) {
             assert_eq!(parse(level).as_deref(), Ok(level));
         }
     }

@@ -9,8 +9,8 @@ use std::path::Path;
 const SIMILARITY_MIN: f64 = 0.6;
 /// The maximum number of suggestions.
 const SUGGESTED_MAX: usize = 4;
-/// The built-in targets that were added after a release. They yield to the older ones if a prefix
-/// is ambiguous, so that existing command lines keep their meaning.
+/// The built-in targets that were added after a release. The older ones take precedence if a
+/// prefix is ambiguous, so that existing command lines keep their meaning.
 const LATER_TARGETS: [&str; 7] = [
     "consul",
     "galera",
@@ -55,6 +55,7 @@ impl fmt::Display for UnknownName {
         if self.is_ambiguous {
             return write!(f, "ambiguous {kind} {word:?}; it matches {likely}");
         }
+
         write!(f, "unknown {kind} {word:?}")?;
         if *kind == "target" && Path::new(word).join("target.toml").is_file() {
             return write!(f, "; to use the directory of that name, write ./{word}");
@@ -69,6 +70,7 @@ impl fmt::Display for UnknownName {
                 "; to run several, pass a .toml file with `shares = {{ {shares} }}`"
             );
         }
+
         if !likely.is_empty() {
             write!(f, " (did you mean {likely}?)")?;
         }
@@ -110,6 +112,7 @@ pub(crate) fn meant<'a>(
     if let Some(exact) = known.iter().find(|name| **name == word) {
         return Ok(exact);
     }
+
     let prefixed = known.iter().filter(|name| name.starts_with(word));
     let prefixed: Vec<&str> = if word.is_empty() {
         Vec::new()
@@ -144,6 +147,7 @@ fn similar<'a>(word: &str, known: &[&'a str]) -> Vec<&'a str> {
     if let Some(name) = known.iter().copied().find(is_counterpart) {
         return vec![name];
     }
+
     let similarity = |name: &str| {
         let name = name.to_lowercase().replace('_', "-");
         if word.len() > 2 && name.contains(&word) {
@@ -161,7 +165,8 @@ fn similar<'a>(word: &str, known: &[&'a str]) -> Vec<&'a str> {
     scored.into_iter().map(|(_, name)| name).collect()
 }
 
-/// Like [`meant`], for a target. A prefix that was unique in an earlier release keeps its meaning.
+/// Returns the target in `known` that `word` names or abbreviates. A prefix that was unique in an
+/// earlier release keeps its meaning.
 ///
 /// # Errors
 /// If no name or several names match.

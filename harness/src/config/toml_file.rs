@@ -21,7 +21,7 @@ const LOOKALIKES: [(char, &str, &str); 9] = [
 /// Deserializes `text`.
 ///
 /// # Errors
-/// If it is no valid `T`. The message shows the line, within a bounded length.
+/// If it is not a valid `T`. The message shows the line, within a bounded length.
 pub(crate) fn parse<T: DeserializeOwned>(text: &str) -> Result<T, String> {
     toml::from_str(text).map_err(|error| {
         let message = abridged(&error);
@@ -44,6 +44,8 @@ fn advice(text: &str, error: &toml::de::Error) -> Option<String> {
     if text.parse::<toml::Table>().is_err() {
         return lookalike_in(line);
     }
+
+    // A common mistake is `[name]` for a list of tables.
     let table = line.trim().strip_prefix('[')?.split(']').next()?;
     let expects_list = error.message().ends_with("expected a sequence");
     (expects_list && !table.starts_with('[')).then(|| format!("write [[{table}]] for each entry"))

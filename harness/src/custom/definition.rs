@@ -102,6 +102,7 @@ impl Definition {
                 "{name} is a built-in workload; choose another name"
             ));
         }
+
         if self.checker.is_none() && self.model.is_none() {
             return Err("nothing checks the history; add a `checker`, a `model` or both".into());
         }
@@ -113,6 +114,7 @@ impl Definition {
                 "timeout must be between {min} and {max}, got {timeout}"
             ));
         }
+
         for (key, command) in self.commands() {
             if command.first().is_none_or(String::is_empty) {
                 return Err(format!(
@@ -157,6 +159,7 @@ impl Definition {
                 names.extend(template::files_in(argument).map(str::to_owned));
             }
         }
+
         names.retain(|name| !name.is_empty() && !self.texts.contains_key(name));
         for name in names {
             let path = directory.join(&name);

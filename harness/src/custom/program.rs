@@ -112,6 +112,7 @@ impl Program {
             definition.name,
             shown(&command.join(" "))
         );
+
         let spawn = || {
             let directory = TemporaryDirectory::create().map_err(io::Error::other)?;
             let dir = std::path::absolute(directory.path())?;
@@ -136,6 +137,7 @@ impl Program {
                  workload file"
             ))
         })?;
+
         let mut program = Program {
             role,
             name,
@@ -158,7 +160,7 @@ impl Program {
         }
     }
 
-    /// Returns the error for a program that did what `problem` describes.
+    /// Returns an error whose message is the program's name, followed by `problem`.
     pub(super) fn error(&self, problem: impl Display) -> CustomError {
         CustomError::Program(format!(
             "{} {problem}; see docs/your-workload.md#the-{}",
@@ -179,14 +181,16 @@ impl Program {
             let during = std::fmt::from_fn(|f| write!(f, "while handling {}", shown(request)));
             let line = self.line(during)?;
             let parsed = serde_json::from_str(&line).map_err(|error| error.to_string());
-            responses.push(parsed.and_then(&mut convert).map_err(|why| {
+            let response = parsed.and_then(&mut convert).map_err(|why| {
                 let line = shown(&line);
                 let request = shown(request);
                 self.error(format_args!(
                     "printed {line} in response to {request}: {why}"
                 ))
-            })?);
+            })?;
+            responses.push(response);
         }
+
         if !self.output.is_empty() {
             let surplus = String::from_utf8_lossy(self.output.make_contiguous()).into_owned();
             return Err(self.unrequested(&surplus));
@@ -229,10 +233,9 @@ impl Program {
         while self.child.stdout.is_some() {
             self.wait(deadline, Until::Output, &during)?;
         }
-        if !self
-            .exit_status(deadline)
-            .is_some_and(|status| status.success())
-        {
+
+        let status = self.exit_status(deadline);
+        if !status.is_some_and(|status| status.success()) {
             return Err(self.exit_error(&during));
         }
         let output = String::from_utf8_lossy(self.output.make_contiguous());
@@ -275,6 +278,7 @@ impl Program {
                 )),
             });
         }
+
         let polled = self.read(left, until);
         polled.map_err(|error| self.error(format_args!("cannot be read: {error}")))?;
         if self.output.len() > OUTPUT_BYTES_MAX {
@@ -305,10 +309,12 @@ impl Program {
             Ok(_) | Err(Errno::EINTR) => {}
             Err(error) => return Err(error.into()),
         }
+
         // Only open pipes were polled, so a closed one must not consume a result.
         let mut ready = open.iter().map(|fd| fd.any().unwrap_or(true));
         let [has_stdout, has_stderr, _] =
             pipes.map(|(fd, _)| fd.is_some() && ready.next() == Some(true));
+
         let mut buffer = [0; 8192];
         if has_stdout && let Some(stdout) = child.stdout.as_mut() {
             match stdout.read(&mut buffer)? {
@@ -335,6 +341,7 @@ impl Program {
             tail.drain(..tail.len() - STDERR_BYTES_MAX);
             return;
         }
+
         let unprinted = &tail[tail.len() - self.stderr_unprinted..];
         let lines = unprinted.split_inclusive(|byte| *byte == b'\n');
         for line in lines.filter(|line| line.ends_with(b"\n")) {

@@ -33,6 +33,21 @@ struct Position {
     time: Time,
 }
 
+impl Position {
+    /// Returns the key that orders events by time, and those with equal times as in the file.
+    fn order(self) -> (Time, u64) {
+        (self.time, self.number)
+    }
+}
+
+/// The completion of a successful operation.
+#[derive(Clone, Copy)]
+struct Return {
+    at: Position,
+    /// The index of the result in [`Tables::outputs`].
+    output: usize,
+}
+
 /// An operation, with its result if it succeeded.
 struct Call {
     process: Process,
@@ -40,8 +55,7 @@ struct Call {
     index: u64,
     op: Op,
     invoked: Position,
-    /// The completion, and the index of its result in [`Tables::outputs`].
-    returned: Option<(Position, usize)>,
+    returned: Option<Return>,
     has_failed: bool,
 }
 
@@ -90,12 +104,14 @@ impl Search {
         let number = self.events;
         let at = Position { number, line, time };
         self.events += 1;
+
         let malformed = |error| CustomError::History(line, format!("{error}"));
         if event.kind == EventKind::Invoke {
             let invoked = self.processes.invoke(process, time, self.calls.len());
             invoked.map_err(malformed)?;
             return self.invoke(at, event);
         }
+
         let is_info = event.kind == EventKind::Info;
         let call = self.processes.complete(process, time, is_info);
         let call = &mut self.calls[call.map_err(malformed)?];
@@ -107,7 +123,7 @@ impl Search {
                 event.value.to_string(),
                 |text| text,
             );
-            call.returned = Some((at, output));
+            call.returned = Some(Return { at, output });
             self.completed.insert(process, time);
         }
         Ok(())
@@ -117,17 +133,17 @@ impl Search {
         let f = &event.f;
         let key = event.key.as_ref();
         let value = &event.value;
-        if self
-            .tables
-            .keys
-            .first()
-            .is_some_and(|first| first.is_some() != key.is_some())
+        if let Some(first_key) = self.tables.keys.first()
+            && first_key.is_some() != key.is_some()
         {
             let why = "a model checks each key separately, so either all operations have a key or \
                        none; to check one object, move the keys into the values";
             return Err(CustomError::History(at.line, why.to_owned()));
         }
-        self.is_coarse |= self.completed.get(&event.process) == Some(&at.time);
+        if self.completed.get(&event.process) == Some(&at.time) {
+            self.is_coarse = true;
+        }
+
         let input = |json| Input {
             json,
             description: render::invocation(f, value),
@@ -147,6 +163,7 @@ impl Search {
                 input,
             ),
         };
+
         self.calls.push(Call {
             process: event.process,
             index: event.index,
@@ -166,17 +183,22 @@ impl Search {
         time: &dyn Fn(Position) -> Time,
     ) -> History<Op, usize> {
         let mut history = HistoryBuilder::new();
+        let validated = "the events of each process were validated";
         for call in &self.calls {
-            let invoked = history.invoke(call.process, time(call.invoked), call.op);
-            let end = match call.returned {
+            history
+                .invoke(call.process, time(call.invoked), call.op)
+                .expect(validated);
+
+            let (at, outcome) = match call.returned {
                 _ if !keys.contains(&call.op.key) => {
-                    Some((call.invoked, Outcome::Fail(Reason(String::new()))))
+                    (call.invoked, Outcome::Fail(Reason(String::new())))
                 }
-                returned => returned.map(|(at, ret)| (at, Outcome::Ok(ret))),
+                Some(Return { at, output }) => (at, Outcome::Ok(output)),
+                None => continue,
             };
-            let complete = |(at, outcome)| history.complete(call.process, time(at), outcome);
-            let completed = invoked.and(end.map_or(Ok(()), complete));
-            completed.expect("the events of each process were validated");
+            history
+                .complete(call.process, time(at), outcome)
+                .expect(validated);
         }
         history.finish()
     }
@@ -206,6 +228,7 @@ impl Search {
             let result = check(model, &self.history(&keys, time), &round);
             verdicts.extend(keys.iter().copied().zip(result.keys));
             keys.retain(|key| verdicts[key].validity() == Validity::Unknown);
+
             let is_late = budget
                 .wall_max
                 .is_some_and(|limit| start.elapsed() >= limit);
@@ -217,6 +240,7 @@ impl Search {
         }
     }
 
+    /// Searches for a linearization of the observed operations, with the model of `definition`.
     pub(super) fn finish(
         mut self,
         definition: &Definition,
@@ -227,18 +251,18 @@ impl Search {
             |call: &Call| !call.has_failed && (call.returned.is_some() || has_effect(call));
         self.calls.retain(is_relevant);
         self.calls.sort_by_key(|call| call.invoked.time);
-        let returns = self.calls.iter().filter_map(|call| Some(call.returned?.0));
+
+        let returns = self.calls.iter().filter_map(|call| Some(call.returned?.at));
         let positions = self.calls.iter().map(|call| call.invoked).chain(returns);
-        let mut order: Vec<_> = positions.map(|at| (at.time, at.number)).collect();
+        let mut order: Vec<_> = positions.map(Position::order).collect();
         order.sort_unstable();
         let times_differ = order.iter().any(|(time, _)| *time != order[0].0);
         // In a file without times, each event's position serves as its time.
         let times_are_positions = order.iter().all(|(time, number)| time.0 == *number);
         let has_clock = times_differ && !times_are_positions;
         // A substitute for the clock, in which the order of the file breaks all ties.
-        let rank = |at: Position| {
-            Time(order.partition_point(|other| *other < (at.time, at.number)) as u64)
-        };
+        let rank = |at: Position| Time(order.partition_point(|other| *other < at.order()) as u64);
+
         let result = ProgramModel::search(definition, &self.tables, |model| {
             let report = |time: &dyn Fn(Position) -> Time| {
                 self.located(model, time, &self.check(model, time, budget), has_clock)
@@ -252,6 +276,7 @@ impl Search {
             let is_confirmed = || self.check(model, &rank, budget).validity() == Validity::Valid;
             (!is_doubtful || is_confirmed()).then_some(result)
         })?;
+
         let unknown = |why| {
             Check::Linearizability
                 .finding(Validity::Unknown, &why)
@@ -274,11 +299,11 @@ impl Search {
     ) -> CheckResult {
         let interval = |operation: &OperationSummary| {
             let call = &self.calls[operation.operation.0];
-            let place = |at: Position| (at.line, at.time);
+            let line_and_time = |at: Position| (at.line, at.time);
             let returned = operation.returned.and(call.returned);
             render::interval(
-                place(call.invoked),
-                returned.map(|(at, _)| place(at)),
+                line_and_time(call.invoked),
+                returned.map(|returned| line_and_time(returned.at)),
                 has_clock,
             )
         };
@@ -300,8 +325,9 @@ impl Search {
     /// Replaces the operation ids in `anomaly` by the indices of their events.
     fn locate(&self, anomaly: &mut Anomaly) {
         let calls = anomaly.events.iter().map(|id| self.call(*id));
-        let places = calls.map(|call| (call.index, call.invoked.line as u64));
-        (anomaly.events, anomaly.lines) = places.unzip();
+        let locations = calls.map(|call| (call.index, call.invoked.line as u64));
+        (anomaly.events, anomaly.lines) = locations.unzip();
+
         let mut fields = anomaly.details.fields().clone();
         let text = anomaly.details.to_string();
         self.locate_details(&mut fields);

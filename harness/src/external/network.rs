@@ -1,5 +1,5 @@
 //! The network backend of an external cluster. In a partition, each node drops the packets of the
-//! nodes that it must not hear.
+//! nodes from which it is cut off.
 
 use super::commands::{concurrently, numbers};
 use super::leases::{Lease, Leases};
@@ -129,6 +129,7 @@ impl Network for ExternalNetwork {
             }
             sources.entry(to).or_default().push(from);
         }
+
         let inject = |(node, sources): &(Node, Vec<Node>)| {
             let fault = NodeFault::Partition(sources.clone());
             (*node, self.leases.inject(*node, fault))
@@ -144,6 +145,7 @@ impl Network for ExternalNetwork {
                 }
             }
         }
+
         let id = PartitionId(self.next_id.fetch_add(1, Relaxed));
         let result = match failure {
             None => Ok(id),
@@ -158,6 +160,7 @@ impl Network for ExternalNetwork {
                 }),
             },
         };
+
         let dropped = Dropped {
             packets: grudge.edges().map(|edge| (edge, 0)).collect(),
             resumed_after_ms: None,

@@ -31,8 +31,36 @@ pub(crate) struct ExternalProcesses {
 #[derive(Clone, Default)]
 struct Process {
     pid: u32,
-    /// The kill or pause that is active, and the time since which it is.
-    fault: Option<(Arc<Lease>, Instant)>,
+    fault: Option<ActiveFault>,
+}
+
+/// A kill or a pause that has not been healed.
+#[derive(Clone)]
+struct ActiveFault {
+    lease: Arc<Lease>,
+    since: Instant,
+}
+
+/// The numbers that a `confirm` command printed, in this order, and the time until it succeeded. A
+/// missing number is 0.
+struct Confirmed {
+    pid: u32,
+    threads: u32,
+    processes: u32,
+    after_us: u64,
+}
+
+impl Confirmed {
+    fn new(output: &str, after: Duration) -> Self {
+        let printed = numbers(output).unwrap_or_default();
+        let number = |index: usize| printed.get(index).copied().unwrap_or(0);
+        Confirmed {
+            pid: number(0),
+            threads: number(1),
+            processes: number(2),
+            after_us: u64::try_from(after.as_micros()).unwrap_or(u64::MAX),
+        }
+    }
 }
 
 impl ExternalProcesses {
@@ -49,33 +77,35 @@ impl ExternalProcesses {
         self.nodes.lock().get(&node).cloned().unwrap_or_default()
     }
 
-    /// Injects and confirms `fault`. Returns the `[pid, threads, processes]` that the confirmation
-    /// printed, with 0 for a missing number, and the time that it all took in microseconds.
+    /// Injects and confirms `fault`. `verb` names the action in an error.
     fn inject(
         &self,
         node: Node,
         fault: NodeFault,
         verb: &'static str,
-    ) -> Result<([u32; 3], u64), ProcessError> {
+    ) -> Result<Confirmed, ProcessError> {
         let started = Instant::now();
         let old = self.get(node);
         let lease = self.leases.inject(node, fault);
         let confirmed = lease.and_then(|lease| self.await_confirmation(lease));
         let (lease, result) = match confirmed {
-            Ok((lease, output)) => {
-                let printed = numbers(&output).unwrap_or_default();
-                let printed = [0, 1, 2].map(|at| printed.get(at).copied().unwrap_or(0));
-                let micros = u64::try_from(started.elapsed().as_micros()).unwrap_or(u64::MAX);
-                (Some(lease), Ok((printed, micros)))
-            }
+            Ok((lease, output)) => (Some(lease), Ok(Confirmed::new(&output, started.elapsed()))),
             Err(NotInjected { error, remains }) => (remains, Err(failed(node, verb, error))),
         };
+
+        // A failed injection leaves a lease if it could not be rolled back.
         if let Some(lease) = lease {
-            let pid = result.as_ref().map_or(old.pid, |([pid, ..], _)| *pid);
-            let fault = Some((lease, Instant::now()));
+            let pid = result.as_ref().map_or(old.pid, |confirmed| confirmed.pid);
+            let fault = Some(ActiveFault {
+                lease,
+                since: Instant::now(),
+            });
             self.nodes.lock().insert(node, Process { pid, fault });
+
             // A kill ends a pause. If this fails, the end of the run tries again.
-            drop(old.fault.map(|(pause, _)| self.leases.heal(&pause)));
+            if let Some(pause) = old.fault {
+                let _ = self.leases.heal(&pause.lease);
+            }
         }
         result
     }
@@ -104,8 +134,9 @@ impl ExternalProcesses {
         verb: &'static str,
     ) -> Result<u32, ProcessError> {
         let Process { mut pid, fault } = self.get(node);
-        let fault = fault.filter(|(lease, _)| lease.undo.fault == *expected);
-        let (lease, since) = fault.ok_or_else(|| self.wrong_state(node, verb))?;
+        let fault = fault.filter(|fault| fault.lease.undo.fault == *expected);
+        let ActiveFault { lease, since } = fault.ok_or_else(|| self.wrong_state(node, verb))?;
+
         let is_kill = *expected == NodeFault::Kill;
         if is_kill && (self.has_responded)(node, since) {
             (self.leases.warn)(format!(
@@ -113,6 +144,7 @@ impl ExternalProcesses {
                  address belongs to another host"
             ));
         }
+
         let output = self.leases.heal(&lease).map_err(|error| {
             let source = io::Error::other(error);
             let call = verb;
@@ -168,11 +200,11 @@ impl Lifecycle for ExternalProcesses {
         if matches!(self.state(node), State::Ended { .. }) {
             return Err(self.wrong_state(node, "kill"));
         }
-        let ([pid, ..], gone_after_us) = self.inject(node, NodeFault::Kill, "kill")?;
+        let confirmed = self.inject(node, NodeFault::Kill, "kill")?;
         Ok(Killed {
             node,
-            pid,
-            gone_after_us,
+            pid: confirmed.pid,
+            gone_after_us: confirmed.after_us,
             successor: None,
         })
     }
@@ -181,14 +213,13 @@ impl Lifecycle for ExternalProcesses {
         if !matches!(self.state(node), State::Running { .. }) {
             return Err(self.wrong_state(node, "pause"));
         }
-        let (printed, stopped_after_us) = self.inject(node, NodeFault::Pause, "pause")?;
-        let [pid, threads, processes] = printed;
+        let confirmed = self.inject(node, NodeFault::Pause, "pause")?;
         Ok(Paused {
             node,
-            pid,
-            processes: processes.max(1),
-            threads,
-            stopped_after_us,
+            pid: confirmed.pid,
+            processes: confirmed.processes.max(1),
+            threads: confirmed.threads,
+            stopped_after_us: confirmed.after_us,
         })
     }
 
@@ -200,7 +231,7 @@ impl Lifecycle for ExternalProcesses {
         let Process { pid, fault } = self.get(node);
         match fault {
             None => State::Running { pid },
-            Some((lease, _)) if lease.undo.fault == NodeFault::Pause => State::Paused { pid },
+            Some(fault) if fault.lease.undo.fault == NodeFault::Pause => State::Paused { pid },
             Some(_) => State::Ended { pid },
         }
     }

@@ -40,7 +40,7 @@ const HEARTBEAT: Duration = Duration::from_millis(50);
 const SAVE_INTERVAL: Duration = Duration::from_secs(1);
 /// The size of the receive buffer for one peer, if the kernel permits it.
 const BUFFER_BYTES: usize = 16 << 20;
-/// The room that a line must leave for the `id` field that the adapter adds.
+/// The number of bytes that a line must leave for the `id` field that the adapter adds.
 const ID_FIELD_BYTES: usize = 64;
 
 /// Runs the node `command` until it exits, violates the protocol or is stopped.
@@ -60,6 +60,7 @@ async fn supervise(command: &[String]) -> io::Result<u8> {
     let context = |action: String| move |error| io::Error::other(format!("{action}: {error}"));
     let joined = join().await;
     let (mut adapter, hub, peers) = joined.map_err(context("cannot join a run".to_owned()))?;
+
     let mut program = Command::new(&command[0]);
     program.args(&command[1..]);
     let child = program.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
@@ -68,6 +69,7 @@ async fn supervise(command: &[String]) -> io::Result<u8> {
     let stdout = OwnedFd::from(child.stdout.take().expect("stdout is piped"));
     adapter.stdin = Some(Outbox::new(Box::new(pipe::Sender::from_owned_fd(stdin)?)));
     let stdout = Lines::new(Box::new(pipe::Receiver::from_owned_fd(stdout)?));
+
     let result = tokio::select! {
         biased;
         _ = stop.recv() => Ok(0),
@@ -76,8 +78,9 @@ async fn supervise(command: &[String]) -> io::Result<u8> {
             Err(violation) => Err(io::Error::other(violation)),
         },
     };
-    // The reason for the exit must be the last line of the log.
-    drop(child.kill().and_then(|()| child.wait()));
+
+    // Stop the program first, so that the reason for the exit is the last line of the log.
+    let _ = child.kill().and_then(|()| child.wait());
     adapter.save_counts();
     result
 }
@@ -108,6 +111,7 @@ async fn join() -> io::Result<(Adapter, Lines, UnboundedReceiver<Vec<u8>>)> {
             .or_else(|_| setsockopt(&socket, sockopt::RcvBuf, &BUFFER_BYTES))?;
         sockets.push(Arc::new(socket));
     }
+
     let own = std::env::var(NODE_IP_VARIABLE)
         .ok()
         .and_then(|address| address.parse().ok());
@@ -118,10 +122,12 @@ async fn join() -> io::Result<(Adapter, Lines, UnboundedReceiver<Vec<u8>>)> {
     let mut hub = Lines::new(Box::new(reader));
     let welcome = hub.next().await.unwrap_or_default();
     let (number, network): (u16, Network) = serde_json::from_slice(&welcome)?;
+
     sockets.truncate(network.nodes.into());
     for socket in &sockets {
         tokio::spawn(receive(socket.clone(), received.clone()));
     }
+
     // An earlier process of this node may have left its counts.
     let counts = serde_json::from_slice(&fs::read(MESSAGES_FILE).unwrap_or_default());
     let adapter = Adapter {
@@ -146,7 +152,7 @@ async fn receive(socket: Arc<UdpSocket>, received: UnboundedSender<Vec<u8>>) {
     let mut reassembly = Reassembly::default();
     while let Ok(length) = socket.recv(&mut buffer).await {
         if let Some(message) = reassembly.receive(&buffer[..length]) {
-            drop(received.send(message));
+            let _ = received.send(message);
         }
     }
 }
@@ -161,6 +167,13 @@ struct Envelope {
     _body: BTreeMap<String, IgnoredAny>,
 }
 
+/// A message that waits for its delay.
+struct Delayed {
+    receiver: Party,
+    line: Vec<u8>,
+}
+
+/// The router between one node's program and the network.
 struct Adapter {
     node: Node,
     network: Network,
@@ -171,8 +184,8 @@ struct Adapter {
     /// The socket for each node, starting with n1.
     sockets: Vec<Arc<UdpSocket>>,
     rng: ChaCha8Rng,
-    /// The delayed messages, each with its receiver, by due time and sequence number.
-    delayed: BTreeMap<(Instant, u64), (Party, Vec<u8>)>,
+    /// The delayed messages, by due time and sequence number.
+    delayed: BTreeMap<(Instant, u64), Delayed>,
     /// The last sequence number. Its upper half differs between the processes of a node.
     sequence: u64,
     /// The number of greetings (`init` and `topology`) that the program has yet to answer. Messages
@@ -194,13 +207,15 @@ impl Adapter {
         let mut save = interval(SAVE_INTERVAL);
         heartbeat.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut next_peer = Node::first(self.network.nodes).cycle();
+
         loop {
             while let Some(first) = self.delayed.first_entry()
                 && first.key().0 <= Instant::now()
             {
-                let ((_, sequence), (receiver, line)) = first.remove_entry();
+                let ((_, sequence), Delayed { receiver, line }) = first.remove_entry();
                 self.deliver(sequence, receiver, line).await;
             }
+
             let due = self.delayed.keys().next().map(|(due, _)| *due);
             tokio::select! {
                 line = stdout.next() => {
@@ -230,6 +245,7 @@ impl Adapter {
                  anything else on stderr"
             ))
         };
+
         match line.first() {
             None => return Ok(()),
             Some(b'{') if line.len() + ID_FIELD_BYTES < LINE_BYTES_MAX => {}
@@ -245,6 +261,7 @@ impl Adapter {
         };
         let sender = party(&envelope.src)?;
         let receiver = party(&envelope.dest)?;
+
         if self.network.settings.log_net_send {
             print_error_line(format_args!("send {}", String::from_utf8_lossy(line)));
         }
@@ -253,6 +270,7 @@ impl Adapter {
             Party::Service => self.greetings_left,
             Party::Node(_) => 0,
         };
+
         let has_client = sender == Party::Client || receiver == Party::Client;
         let counts = &mut self.counts;
         if has_client {
@@ -262,12 +280,15 @@ impl Adapter {
         } else {
             counts.node += 1;
         }
+
+        // Give the message an id that is unique in the cluster, unless it has one.
         let total = counts.client + counts.service + counts.node;
         let id = total * ID_STRIDE + u64::from(self.node.0);
         let line = match envelope.id {
             Some(_) => line.to_vec(),
             None => [format!("{{\"id\":{id},").as_bytes(), &line[1..]].concat(),
         };
+
         self.journal.record_sent(&line);
         let is_delayed = !has_client;
         self.schedule(receiver, line, is_delayed);
@@ -288,10 +309,15 @@ impl Adapter {
     }
 
     fn schedule(&mut self, receiver: Party, line: Vec<u8>, is_delayed: bool) {
-        let delay = is_delayed.then(|| self.network.delay(&mut self.rng));
+        let delay = if is_delayed {
+            self.network.delay(&mut self.rng)
+        } else {
+            Duration::ZERO
+        };
         self.sequence += 1;
-        let due = Instant::now() + delay.unwrap_or_default();
-        self.delayed.insert((due, self.sequence), (receiver, line));
+        let due = Instant::now() + delay;
+        self.delayed
+            .insert((due, self.sequence), Delayed { receiver, line });
     }
 
     async fn deliver(&self, sequence: u64, receiver: Party, line: Vec<u8>) {
@@ -313,7 +339,7 @@ impl Adapter {
             PORT + self.node.0,
         );
         // A partition can make the call fail, which is a loss like any other.
-        drop(socket.send_to(datagram, target).await);
+        let _ = socket.send_to(datagram, target).await;
     }
 
     /// Passes a message to the program.
@@ -332,7 +358,7 @@ impl Adapter {
         self.counts.overflowed = overflowed_datagrams().unwrap_or(0);
         let json = serde_json::to_vec(&self.counts).expect("counts serialize to JSON");
         let part = format!("{MESSAGES_FILE}.part");
-        drop(fs::write(&part, json).and_then(|()| fs::rename(&part, MESSAGES_FILE)));
+        let _ = fs::write(&part, json).and_then(|()| fs::rename(&part, MESSAGES_FILE));
     }
 }
 

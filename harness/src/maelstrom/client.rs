@@ -24,7 +24,7 @@ use tokio::time::{Instant, sleep, timeout};
 /// The delay after a final poll that returned nothing new.
 const POLL_DELAY: Duration = Duration::from_millis(10);
 
-/// Returns the `described` target with the hub in the place of its client program.
+/// Returns the `described` target with the hub instead of its client program.
 pub(crate) fn with_hub(
     described: Parts,
     settings: &Settings,
@@ -53,6 +53,7 @@ pub(crate) fn with_hub(
     }
 }
 
+/// A described target whose clients and status polls go through the hub.
 struct WithHub {
     programs: Arc<dyn NodePrograms>,
     hub: Arc<Hub>,
@@ -99,7 +100,7 @@ impl Driver for WithHub {
     ) -> BoxFuture<'_, Result<Box<dyn Client>, ClientError>> {
         Box::pin(async move {
             // If the cluster does not start, the requests fail, and the run reports that.
-            drop(timeout(self.startup_timeout, self.hub.started()).await);
+            let _ = timeout(self.startup_timeout, self.hub.started()).await;
             Ok(Box::new(HubClient {
                 session: Session::new(self.hub.clone()),
                 node: self.node_at(node)?,
@@ -157,6 +158,7 @@ impl HubClient {
         let Some((responder, reply)) = self.session.call(self.node, body).await else {
             return Reply::info("EXITED", "the node exited before it replied");
         };
+
         self.responder = Some(responder);
         let outcome = translation::outcome(workload, request, &reply).unwrap_or_else(|problem| {
             let kind = translation::message_type(workload, request.f);
@@ -165,6 +167,8 @@ impl HubClient {
             hub.reject(responder, &problem);
             Reply::info("MALFORMED", problem)
         });
+
+        // The final reads must poll each log up to the highest offset that any client saw.
         let end = match (request.f, &outcome.outcome) {
             ("send", Outcome::Ok(offset)) => offset.as_u64().map(|offset| offset + 1),
             ("poll", Outcome::Ok(Value::Array(records))) => end_of(records),
@@ -190,12 +194,14 @@ impl HubClient {
             let Outcome::Ok(Value::Array(records)) = reply.outcome else {
                 return reply;
             };
+
             let advanced = end_of(&records).filter(|reached| *reached > next);
             // A poll that returned only earlier messages is an anomaly, which the check reports.
             let is_stuck =
                 advanced.is_none() && (!records.is_empty() || self.lag_allowance.is_zero());
             all.extend(records);
             next = advanced.unwrap_or(next);
+
             if next >= end || is_stuck {
                 return Reply::ok(all);
             }

@@ -24,6 +24,7 @@ use tokio::time::{sleep, timeout};
 /// The interval between two checks of whether the nodes have started.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
+/// The router between the adapters, the clients and the services.
 pub(super) struct Hub {
     pub(super) network: Network,
     /// The time that a node has to answer each greeting at the start of the run.
@@ -86,8 +87,9 @@ impl Hub {
             loop {
                 match listener.accept().await {
                     Ok((stream, from)) => {
-                        let serve = |node| tokio::spawn(self.clone().serve(node, stream));
-                        drop(self.node_at(from.ip()).map(serve));
+                        if let Some(node) = self.node_at(from.ip()) {
+                            tokio::spawn(self.clone().serve(node, stream));
+                        }
                     }
                     Err(_) => sleep(POLL_INTERVAL).await,
                 }
@@ -125,7 +127,7 @@ impl Hub {
     }
 
     async fn serve(self: Arc<Self>, node: Node, stream: TcpStream) {
-        drop(stream.set_nodelay(true));
+        let _ = stream.set_nodelay(true);
         let (reader, writer) = stream.into_split();
         let mut lines = Lines::new(Box::new(reader));
         let outbox = Outbox::new(Box::new(writer));
@@ -134,6 +136,7 @@ impl Hub {
             is_ready: false,
         };
         self.state.lock().links.insert(node, link);
+
         let greet = async {
             match self.greet(node, &outbox).await {
                 Ok(()) => self.set_ready(node, &outbox, true),
@@ -168,8 +171,11 @@ impl Hub {
                 state.pending.retain(|_, open| open.node != node);
             }
         }
-        let are_all_ready = state.links.values().all(|link| link.is_ready);
-        state.has_started |= are_all_ready || !is_ready;
+
+        let has_exited = !is_ready;
+        if has_exited || state.links.values().all(|link| link.is_ready) {
+            state.has_started = true;
+        }
     }
 
     /// Initializes `node` once all adapters have connected. An error describes a violation.
@@ -178,6 +184,7 @@ impl Hub {
             sleep(POLL_INTERVAL).await;
         }
         outbox.send(json!([node.0, self.network]).to_string().into());
+
         // After a restart, a fault may delay the node for any time.
         let is_restart = self.state.lock().has_started;
         let limit = if is_restart {
@@ -185,6 +192,7 @@ impl Hub {
         } else {
             self.init_timeout
         };
+
         let session = Session::new(self.clone());
         for body in self.network.greetings(node) {
             let kind = body["type"].as_str().unwrap_or_default().to_owned();
@@ -210,6 +218,7 @@ impl Hub {
         let mut body = message["body"].take();
         let [src, mut dest] =
             ["src", "dest"].map(|field| message[field].as_str().unwrap_or_default());
+
         if self.network.party(dest) == Some(Party::Service) {
             let Some(mut reply) = state.services.handle(dest, src, &body) else {
                 return;
@@ -222,12 +231,13 @@ impl Hub {
             dest = src;
             body = reply;
         }
+
         // A client ignores everything except the reply to its open request.
         let open = state.pending.get(dest);
         if open.is_some_and(|open| body["in_reply_to"] == open.msg_id)
             && let Some(open) = state.pending.remove(dest)
         {
-            drop(open.reply.send((via, body)));
+            let _ = open.reply.send((via, body));
         }
     }
 }

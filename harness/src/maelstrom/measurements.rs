@@ -12,7 +12,7 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 
 /// In a run with faults, a type of request that never succeeded is a violation only if it was sent
-/// this often. With fewer requests, each of them may have met a fault.
+/// this often. With fewer requests, each of them may have been hit by a fault.
 const INVOKED_MIN: u64 = 20;
 
 /// The state of the measurements during one pass over a history.
@@ -60,6 +60,7 @@ impl<'a> Measurements<'a> {
         if is_in_main_phase || operation.is_final() {
             self.operations += 1;
         }
+
         if is_in_main_phase {
             let request = message_type(workload, &invocation.f).to_owned();
             let outcomes = self.types.entry(request.clone()).or_default();
@@ -80,6 +81,7 @@ impl<'a> Measurements<'a> {
                 outcomes.first_failure = Some(anomaly);
             }
         }
+
         if workload.is_set() {
             self.record_elements(operation);
         }
@@ -98,7 +100,9 @@ impl<'a> Measurements<'a> {
             for (value, element) in &mut self.elements {
                 if present.binary_search(value).is_err() {
                     element.last_absent = element.last_absent.max(invocation.time);
-                    element.is_lost |= operation.is_final();
+                    if operation.is_final() {
+                        element.is_lost = true;
+                    }
                 }
             }
         }
@@ -128,12 +132,14 @@ impl<'a> Measurements<'a> {
             required: self.settings.availability,
             never_ok: never_ok.map(|(kind, _)| kind.clone()).collect(),
         };
+
         let share = facts.ok as f64 / facts.invoked as f64;
         let is_low = facts.required.is_some_and(|required| share < required);
         if !is_low && facts.never_ok.is_empty() {
             let valid = Check::Availability.finding(Validity::Valid, &facts);
             return facts.required.and(Some(valid));
         }
+
         let mut finding = Check::Availability.finding(Validity::Invalid, &facts);
         let failed = self
             .types

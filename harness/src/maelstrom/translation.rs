@@ -67,6 +67,7 @@ pub(super) fn outcome(
         }
         _ => return Err(format!("the type must be `{kind}_ok` or `error`")),
     }
+
     let code = match &reply["code"] {
         // Maelstrom's Go library omits the code 0.
         Value::Null => 0,
@@ -75,7 +76,8 @@ pub(super) fn outcome(
     let name = format!("ERROR_{code}");
     let text = reply["text"].as_str();
     let text = text.map_or_else(|| format!("error {code}"), str::to_owned);
-    // Maelstrom does not interpret the codes in these workloads, so nodes need not be careful.
+
+    // Maelstrom ignores the codes in these workloads, so a node may return a wrong one.
     let has_unreliable_codes = workload.is_eventual() && workload != Broadcast;
     Ok(match (workload, request.f, code) {
         (LinKv, "read", KEY_DOES_NOT_EXIST) => Reply::ok(Value::Null),
@@ -101,6 +103,7 @@ fn result(workload: MaelstromWorkload, request: &Request, reply: &Value) -> Resu
         items.map_or(value.is_null(), |items| items.iter().all(Value::is_i64))
     };
     let is_map = |value: &Value| value.is_null() || value.is_object();
+
     let result = match request.f {
         "echo" => field("echo", &|_| true, "the value of the request")?,
         "generate" => field("id", &|id| !id.is_null(), "a value other than null")?,
@@ -167,6 +170,7 @@ pub(super) fn quote_large_integers(line: &str) -> Option<String> {
         } else {
             from.find(|c: char| !c.is_ascii_digit() && !"+-.eE".contains(c))?
         };
+
         let token = &from[..length];
         let is_integer = !is_string && !token.contains(['.', 'e', 'E']);
         let is_large = is_integer && token.parse::<i64>().is_err() && token.parse::<u64>().is_err();

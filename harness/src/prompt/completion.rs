@@ -36,6 +36,7 @@ impl Names {
                 .iter()
                 .map(|name| format!("${name}")),
         );
+
         let (keywords, names) = match earlier {
             [] => (first_words(), &none),
             ["inject" | "admin"] => (vocabulary.faults, &self.custom_faults),

@@ -37,7 +37,7 @@ pub(super) struct ExplainedAnomaly<'a> {
     pub(super) text: AnomalyText,
     /// The operations involved, in order of invocation.
     pub(super) witnesses: Vec<&'a Operation>,
-    /// The operations that the sequence tells, in the same order.
+    /// The operations that the sequence lists, in the same order.
     pub(super) steps: Vec<&'a Operation>,
     /// The operation whose result shows the anomaly, if that is known.
     pub(super) observer: Option<&'a Operation>,
@@ -87,6 +87,7 @@ impl<'a> ExplainedAnomaly<'a> {
         if let Some(write) = write {
             subject.add_keys_of(&write.invocation);
         }
+
         let observer = if details::lists_observer_first(anomaly) {
             anomaly.events.first().and_then(invoked_at)
         } else {
@@ -98,6 +99,7 @@ impl<'a> ExplainedAnomaly<'a> {
         } else {
             None
         };
+
         Some(ExplainedAnomaly {
             place: (axis, group.first.example),
             validity: finding.validity,
@@ -131,6 +133,7 @@ impl<'a> ExplainedAnomaly<'a> {
             witnesses.remove(position);
             witnesses.insert(0, blocked);
         }
+
         let narrator = Narrator {
             anomaly: self.anomaly,
             witnesses: &witnesses,
@@ -146,7 +149,7 @@ impl<'a> ExplainedAnomaly<'a> {
 
     /// Centers the explanation on the operations of `claim`, and returns its statement.
     ///
-    /// A check may have argued with other operations. Its cycle, its prefix and its message then
+    /// The check may have cited other operations. Its cycle, its prefix and its message then
     /// stay in `verdict.json`, so that the sentence, the sequence and the diagram agree.
     fn adopt(&mut self, claim: Claim<'a>) -> Statement {
         self.observer = Some(claim.observer);
@@ -155,11 +158,17 @@ impl<'a> ExplainedAnomaly<'a> {
         }
 
         let claimed = Vec::from_iter(std::iter::once(claim.observer).chain(claim.contradicted));
-        self.cycle
-            .take_if(|cycle| !claimed.iter().all(|it| is_in_cycle(it, cycle)));
+        if let Some(cycle) = &self.cycle
+            && !claimed
+                .iter()
+                .all(|operation| is_in_cycle(operation, cycle))
+        {
+            self.cycle = None;
+        }
         if claim.contradicted.is_some() || self.cycle.is_some() {
             let cycle = self.cycle.as_ref();
-            (self.witnesses).retain(|it| cycle.is_some_and(|cycle| is_in_cycle(it, cycle)));
+            self.witnesses
+                .retain(|witness| cycle.is_some_and(|cycle| is_in_cycle(witness, cycle)));
         }
         self.witnesses.extend(&claimed);
         self.order_witnesses();
@@ -201,7 +210,8 @@ impl<'a> ExplainedAnomaly<'a> {
         self.steps = self.witnesses.clone();
         while self.steps.len() > STEPS_MAX {
             let is_observer_first = self.observer == Some(self.steps[0]);
-            self.steps.remove(usize::from(is_observer_first));
+            let earliest_other = if is_observer_first { 1 } else { 0 };
+            self.steps.remove(earliest_other);
         }
     }
 

@@ -69,24 +69,12 @@ fn anomaly_box(
     let witnesses = &explained.witnesses;
     let run = &report.run;
     let subject = &explained.subject;
-    let center = explained.write.or(witnesses.last().copied());
-    let around = context(center, witnesses, &run.clients.operations).into_iter();
-    let mut shown = Vec::from_iter(around.map(|operation| (operation, "around")));
-    shown.extend(witnesses.iter().map(|&operation| match explained.observer {
-        Some(observer) if observer == operation => (operation, "impossible"),
-        _ => (operation, "witness"),
-    }));
-    shown.sort_by_key(|(operation, _)| (operation.invoked(), operation.invocation.index));
+    let shown = diagram_operations(explained, &run.clients.operations);
     let is_lead = number == 1 && report.summary.lead().is_some();
     let nodes = run.nodes.iter().map(|node| node.name.as_str()).collect();
-    let ends = explained
-        .steps
-        .iter()
-        .flat_map(|step| [Some(step.invoked()), step.completed()]);
-    let mut moments: Vec<Time> = ends.flatten().collect();
-    moments.extend(text.sequence.last().map(|entry| entry.time));
     let wrong_step = explained.anomaly.details.get::<TraceViolation>();
     let has_figure = !witnesses.is_empty() || wrong_step.is_some();
+
     html! {
         article class={ "anomaly " (validity) } id={ "anomaly-" (number) } {
             h3 {
@@ -110,7 +98,7 @@ fn anomaly_box(
                 p.message { (text.details.join("\n")) }
             }
             (logs(report, number, &text.sequence, events))
-            @if number <= OPEN_MAX { (messages(run.logs, &nodes, &moments)) }
+            @if number <= OPEN_MAX { (messages(run.logs, &nodes, &moments(explained))) }
             @if let Some(prefix) = &explained.prefix {
                 details { summary { "Longest linearizable prefix" } (prefix.render()) }
             }
@@ -120,6 +108,43 @@ fn anomaly_box(
             }
         }
     }
+}
+
+/// Returns the witnesses of an anomaly and some of the `operations` around them, in order of
+/// invocation, each with its CSS class.
+fn diagram_operations<'a>(
+    explained: &ExplainedAnomaly<'a>,
+    operations: &'a [Operation],
+) -> Vec<DiagramOperation<'a>> {
+    let witnesses = &explained.witnesses;
+    let center = explained.write.or(witnesses.last().copied());
+    let around = context(center, witnesses, operations).into_iter();
+    let mut shown = Vec::from_iter(around.map(|operation| (operation, "around")));
+
+    for &operation in witnesses {
+        let is_impossible = explained.observer == Some(operation);
+        shown.push((
+            operation,
+            if is_impossible {
+                "impossible"
+            } else {
+                "witness"
+            },
+        ));
+    }
+    shown.sort_by_key(|(operation, _)| (operation.invoked(), operation.invocation.index));
+    shown
+}
+
+/// Returns the times at which the operations of an anomaly began and ended, and its last event.
+fn moments(explained: &ExplainedAnomaly<'_>) -> Vec<Time> {
+    let mut moments = Vec::new();
+    for step in &explained.steps {
+        moments.push(step.invoked());
+        moments.extend(step.completed());
+    }
+    moments.extend(explained.text.sequence.last().map(|entry| entry.time));
+    moments
 }
 
 /// Lists all faults that were in effect, if the sentence has left any out.
@@ -166,6 +191,7 @@ fn timeline_buttons(explained: &ExplainedAnomaly<'_>) -> Markup {
     if marks.is_empty() {
         marks.push([last.time; 2]);
     }
+
     let is_in_zoom = |step: &&&Operation| match explained.write {
         Some(write) => **step == write,
         None => !step.is_final(),
@@ -175,8 +201,9 @@ fn timeline_buttons(explained: &ExplainedAnomaly<'_>) -> Markup {
         .suspects
         .proven
         .iter()
-        .filter_map(|it| it.installed);
+        .filter_map(|fault| fault.installed);
     let times = zoomed.chain(marks[0]).chain(cause).map(millis);
+
     let from_ms = times.clone().fold(f64::MAX, f64::min);
     let to_ms = times.fold(0.0, f64::max);
     let margin = ((to_ms - from_ms) / 4.0).max(100.0);
@@ -220,6 +247,7 @@ fn as_table(operations: &[DiagramOperation<'_>], subject: &Subject) -> Markup {
         ];
         TableRow { class, ..row }
     });
+
     html! {
         details {
             summary { (counted(operations.len(), "operation")) " as a table" }

@@ -24,6 +24,7 @@ pub(super) fn clock_row(readings: &[ClockReading], span: f64) -> Markup {
     if nodes.is_empty() {
         return html! {};
     }
+
     let all = readings
         .iter()
         .flat_map(|reading| [reading.set_ns, reading.reported_ns]);
@@ -40,6 +41,7 @@ pub(super) fn clock_row(readings: &[ClockReading], span: f64) -> Markup {
         .map(|ns| (height(ns), level(ns)))
         .filter(|(at, _)| (-0.1..=HEIGHT + 0.1).contains(at))
         .collect();
+
     let has_reported = readings.iter().any(|reading| reading.reported_ns.is_some());
     let legend = html! {
         "wall-clock offset from the host: injected"

@@ -1,4 +1,4 @@
-//! The lines of a verdict that name its distinct findings, and say which are known.
+//! The lines of a verdict that name its distinct findings, and mark the known ones.
 
 use crate::finding::signature::Signature;
 use crate::verdict::{DistinctFinding, Verdict};
@@ -9,8 +9,10 @@ const BRIEF_SYMPTOMS_MAX: usize = 3;
 
 /// Returns the labeled remarks on the findings of `verdict`, and on its limit.
 pub(super) fn notes(verdict: &Verdict) -> Vec<(&'static str, String)> {
-    let (known, new): (Vec<_>, Vec<_>) =
-        (verdict.findings.iter()).partition(|finding| finding.known.is_some());
+    let (known, new): (Vec<_>, Vec<_>) = verdict
+        .findings
+        .iter()
+        .partition(|finding| finding.known.is_some());
     let has_several_symptoms = new
         .iter()
         .any(|finding| finding.signature.symptom() != new[0].signature.symptom());
@@ -20,6 +22,7 @@ pub(super) fn notes(verdict: &Verdict) -> Vec<(&'static str, String)> {
     } else if has_several_symptoms {
         notes.push(("findings", listed(&new)));
     }
+
     let mut by_reason: BTreeMap<String, Vec<&DistinctFinding>> = BTreeMap::new();
     for finding in known {
         let reason = finding.known.iter().map(ToString::to_string).collect();
@@ -28,12 +31,14 @@ pub(super) fn notes(verdict: &Verdict) -> Vec<(&'static str, String)> {
     for (reason, findings) in by_reason {
         notes.push(("known", format!("{} ({reason})", listed(&findings))));
     }
+
     let advice = BTreeSet::from_iter(verdict.findings.iter().filter_map(|finding| {
         let entry = finding.known.as_ref()?;
         entry.narrowing(&finding.signature)
     }));
     notes.extend(advice.into_iter().map(|advice| ("too broad", advice)));
-    let near_misses = BTreeSet::from_iter(new.iter().filter_map(|it| it.near_miss.clone()));
+    let near_misses =
+        BTreeSet::from_iter(new.iter().filter_map(|finding| finding.near_miss.clone()));
     notes.extend(near_misses.into_iter().map(|text| ("near miss", text)));
     if let Some(limit) = verdict.limit {
         notes.push(("limit", format!("{limit} left no time for the whole plan")));
@@ -62,14 +67,19 @@ fn symptoms(findings: &[&DistinctFinding]) -> Vec<String> {
     for DistinctFinding { signature, .. } in findings {
         let symptom = signature.symptom();
         let position = symptoms.iter().position(|(other, _)| *other == symptom);
-        let index = position.unwrap_or_else(|| {
+        let index = position.unwrap_or(symptoms.len());
+        if position.is_none() {
             symptoms.push((symptom, Vec::new()));
-            symptoms.len() - 1
-        });
-        let workloads = &mut symptoms[index].1;
-        let workload = signature.workload.as_deref();
-        workloads.extend(workload.filter(|name| !workloads.contains(name)));
+        }
+
+        let (_, workloads) = &mut symptoms[index];
+        if let Some(workload) = signature.workload.as_deref()
+            && !workloads.contains(&workload)
+        {
+            workloads.push(workload);
+        }
     }
+
     let each = symptoms.into_iter().map(|(symptom, workloads)| {
         if workloads.is_empty() {
             symptom.to_string()

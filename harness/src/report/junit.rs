@@ -26,28 +26,8 @@ pub(crate) fn junit(report: &Report<'_>) -> String {
         .all_axes()
         .map(|(name, axis)| axis_result(verdict, name, axis));
     let totals = counts(results.chain(known.iter().map(|_| CaseResult::Skipped)));
-    let mut out = String::from("    <properties>\n");
-    let seed = verdict.seed.to_string();
-    let build = verdict.build.as_ref().map(ToString::to_string);
-    let commit = verdict.ordeal_commit.as_deref();
-    let defects_on = verdict.defects.join(" ");
-    for (name, value) in [
-        ("run", verdict.run.as_str()),
-        ("seed", &seed),
-        ("target", &verdict.target),
-        ("workload", &verdict.workload),
-        ("nemesis", &verdict.nemesis),
-        ("defects", &defects_on),
-        ("version", &verdict.ordeal),
-    ]
-    .into_iter()
-    .chain(commit.map(|commit| ("ordeal_commit", commit)))
-    .chain(build.as_deref().map(|build| ("build", build)))
-    {
-        let value = escaped(value);
-        let _ = writeln!(out, "      <property name=\"{name}\" value=\"{value}\"/>");
-    }
-    out.push_str("    </properties>\n");
+
+    let mut out = properties(verdict);
     let class = escaped(&format!("ordeal.{}.{}", verdict.target, verdict.workload));
     // GitLab shows only the first of several cases with the same name.
     let run = escaped(&verdict.run);
@@ -63,6 +43,7 @@ pub(crate) fn junit(report: &Report<'_>) -> String {
         let case = format!("classname=\"{class}\" name=\"known: {name} ({run})\"");
         out += &testcase(&case, CaseResult::Skipped, ["", &entry.to_string(), ""]);
     }
+
     let _ = writeln!(
         out,
         "    <system-out>{}</system-out>",
@@ -70,6 +51,30 @@ pub(crate) fn junit(report: &Report<'_>) -> String {
     );
     let suite = format!("name=\"ordeal\" {totals} time=\"{checking}\"");
     document(&totals, &suite, &out)
+}
+
+/// Renders the `<properties>` element, which identifies the run.
+fn properties(verdict: &Verdict) -> String {
+    let mut out = String::from("    <properties>\n");
+    let mut add = |name: &str, value: &str| {
+        let value = escaped(value);
+        let _ = writeln!(out, "      <property name=\"{name}\" value=\"{value}\"/>");
+    };
+
+    add("run", &verdict.run);
+    add("seed", &verdict.seed.to_string());
+    add("target", &verdict.target);
+    add("workload", &verdict.workload);
+    add("nemesis", &verdict.nemesis);
+    add("defects", &verdict.defects.join(" "));
+    add("version", &verdict.ordeal);
+    if let Some(commit) = &verdict.ordeal_commit {
+        add("ordeal_commit", commit);
+    }
+    if let Some(build) = &verdict.build {
+        add("build", &build.to_string());
+    }
+    out + "    </properties>\n"
 }
 
 /// The result of a test case.
@@ -147,6 +152,7 @@ fn details(report: &Report<'_>, axis: Axis) -> String {
     let others = others.filter(|(.., anomaly)| !is_example(*anomaly));
     let others = others.map(|(axis, _, anomaly)| AnomalyText::titled(axis, anomaly));
     let all = explained.iter().cloned().chain(others);
+
     let mut text = String::from("\n");
     for anomaly in all.filter(|anomaly| anomaly.axis == axis) {
         let steps = anomaly.steps().collect();

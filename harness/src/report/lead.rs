@@ -70,7 +70,7 @@ struct Edge {
     element: Value,
 }
 
-/// One anomaly, and what is needed to put it into words.
+/// The describer of one anomaly.
 pub(super) struct Narrator<'n, 'a> {
     pub(super) anomaly: &'n Anomaly,
     /// The anomaly's operations, starting with the one that the checker blames.
@@ -92,6 +92,7 @@ impl<'a> Narrator<'_, 'a> {
     ) -> Option<Claim<'a>> {
         let observer = *self.witnesses.first()?;
         let is_transaction = observer.invocation.f == "txn";
+
         // Some kinds have a sentence of their own, and return early. The others yield a clause that
         // follows the description of the observer's response.
         let clause = match (AnomalyKind::named(&self.anomaly.kind), write) {
@@ -126,6 +127,7 @@ impl<'a> Narrator<'_, 'a> {
             (AnomalyKind::DeniedRelease, _) => ", although that client held the lock",
             _ => "",
         };
+
         let text = format!("{}{clause}", self.response(observer));
         Some(Claim::new(kind, &text, observer, None))
     }
@@ -252,6 +254,7 @@ impl<'a> Narrator<'_, 'a> {
         if writer.success()?.time >= reader.invoked() {
             return None;
         }
+
         let steps = steps(reader)?;
         let read = steps
             .iter()
@@ -284,6 +287,7 @@ impl<'a> Narrator<'_, 'a> {
         let result = &observer.success()?.value;
         let is_acknowledged =
             write.success().is_some() && write.completed() < Some(observer.invoked());
+
         let operation = write_text(write, self.subject);
         let read = the_read(observer);
         // A collection or a sum reflects many writes, so its value would not show what is missing.
@@ -291,6 +295,7 @@ impl<'a> Narrator<'_, 'a> {
         let omission = format!("{read} does not include it");
         let written = self.response(write);
         let time = time(write);
+
         let text = match (is_aggregate, is_acknowledged) {
             _ if write.invocation.f == "remove" => {
                 format!("{written}, but {read} still includes the element")

@@ -34,9 +34,15 @@ fn near(moments: &[Time], radius: u64) -> Vec<Range<Time>> {
     merged.map(|(start, end)| Time(start)..Time(end)).collect()
 }
 
-/// Returns the lines of `node` nearest to `moments`, within the limits divided by `divisor`. Also
-/// returns the distance in nanoseconds beyond which lines are missing, or `u64::MAX` if none are.
-fn nearest(logs: &NodeLogs, node: Node, moments: &[Time], divisor: usize) -> (Vec<LogLine>, u64) {
+/// The lines of one node around an anomaly.
+struct Excerpt {
+    lines: Vec<LogLine>,
+    /// The distance in nanoseconds beyond which lines are missing, or `u64::MAX` if none are.
+    radius: u64,
+}
+
+/// Returns the lines of `node` nearest to `moments`, within the limits divided by `divisor`.
+fn nearest(logs: &NodeLogs, node: Node, moments: &[Time], divisor: usize) -> Excerpt {
     let bytes_max = BYTES_MAX / divisor;
     let lines_max = (LINES_MAX / divisor).max(1);
     let fits = |radius: &u64| {
@@ -48,6 +54,7 @@ fn nearest(logs: &NodeLogs, node: Node, moments: &[Time], divisor: usize) -> (Ve
     let radii = std::iter::successors(Some(u64::MAX), |radius| Some(radius / 5 * 4));
     let mut radii = radii.take_while(|radius| *radius > RADIUS_MIN);
     let mut radius = radii.find(fits).unwrap_or(RADIUS_MIN);
+
     let mut lines = Vec::new();
     for interval in near(moments, radius) {
         // A burst can exceed the limit even within the smallest radius.
@@ -59,6 +66,7 @@ fn nearest(logs: &NodeLogs, node: Node, moments: &[Time], divisor: usize) -> (Ve
             room > 0
         });
     }
+
     let distance = |line: &LogLine| {
         let distances = moments.iter().map(|moment| moment.0.abs_diff(line.time.0));
         distances.min().unwrap_or(0)
@@ -66,15 +74,15 @@ fn nearest(logs: &NodeLogs, node: Node, moments: &[Time], divisor: usize) -> (Ve
     // Of the lines that were read, keep the nearest ones that fit this node's share.
     lines.sort_by_key(distance);
     let mut bytes = 0;
-    let is_over = |(count, line): (usize, &LogLine)| {
+    for (index, line) in lines.iter().enumerate() {
         bytes += line.text.len();
-        count >= lines_max || bytes > bytes_max
-    };
-    if let Some(count) = lines.iter().enumerate().position(is_over) {
-        radius = distance(&lines[count]);
-        lines.truncate(count);
+        if index >= lines_max || bytes > bytes_max {
+            radius = distance(line);
+            lines.truncate(index);
+            break;
+        }
     }
-    (lines, radius)
+    Excerpt { lines, radius }
 }
 
 /// Renders the logs around the `sequence` of the anomaly `number`, between the run's `events`.
@@ -96,27 +104,35 @@ pub(super) fn logs(
             a href="#nodes" { "below" } "."
         } };
     }
+
     let moments = Vec::from_iter(sequence.iter().map(|entry| entry.time));
-    let per_node = nodes
-        .iter()
-        .map(|node| nearest(run.logs, *node, &moments, number * nodes.len()));
-    let (lines, radii): (Vec<_>, Vec<u64>) = per_node.unzip();
-    let lines = Vec::from_iter(lines.into_iter().flatten());
-    let trimmed = nodes
-        .iter()
-        .zip(&radii)
-        .filter(|(_, radius)| **radius < u64::MAX);
-    let trimmed =
-        trimmed.map(|(node, radius)| format!("{} to {}", run.names.of(*node), length(*radius)));
+    let mut lines = Vec::new();
+    let mut trimmed = Vec::new();
+    let mut widest_radius = 1;
+    for node in &nodes {
+        let excerpt = nearest(run.logs, *node, &moments, number * nodes.len());
+        lines.extend(excerpt.lines);
+        widest_radius = widest_radius.max(excerpt.radius);
+        if excerpt.radius < u64::MAX {
+            trimmed.push(format!(
+                "{} to {}",
+                run.names.of(*node),
+                length(excerpt.radius)
+            ));
+        }
+    }
     let count = counted(lines.len(), "line");
-    let trimmed = Vec::from_iter(trimmed).join(", ");
-    let intervals = near(&moments, radii.into_iter().fold(1, u64::max));
+    let trimmed = trimmed.join(", ");
+
+    // The run's events are shown only within the intervals that have lines.
+    let intervals = near(&moments, widest_radius);
     let events = events
         .iter()
         .filter(|event| intervals.iter().any(|part| part.contains(&event.time)));
     let entries = merged(lines, run.names, events.cloned());
     let interval_of = |entry: &Entry| intervals.iter().position(|part| entry.time <= part.end);
     let chunks = entries.chunk_by(|a, b| interval_of(a) == interval_of(b));
+
     html! {
         details.logs open[number == 1] {
             summary { "Logs of all nodes (" (count) ")" }

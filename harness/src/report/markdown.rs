@@ -25,6 +25,7 @@ pub(crate) fn markdown(report: &Report<'_>) -> String {
         let _ = writeln!(out, "> {label}: {}\n", escaped(note));
     }
     write_tables(&mut out, summary);
+
     let verdict = run.verdict;
     let _ = writeln!(
         out,
@@ -42,6 +43,7 @@ pub(crate) fn markdown(report: &Report<'_>) -> String {
         "\nChecked by ordeal {}.",
         escaped(&verdict.checked_by())
     );
+
     for (number, paragraphs) in summary.anomaly_paragraphs(ANOMALIES_MAX) {
         let _ = writeln!(out, "\n### Anomaly {number}");
         for paragraph in paragraphs {
@@ -52,6 +54,7 @@ pub(crate) fn markdown(report: &Report<'_>) -> String {
         let more = grouped(more);
         let _ = writeln!(out, "\n… and {more} more in `verdict.json`.");
     }
+
     let fence = fence(run.reproduce);
     let command = printable::line(run.reproduce);
     let _ = write!(out, "\n### Reproduce\n\n{fence}sh\n{command}\n{fence}\n");
@@ -77,6 +80,7 @@ fn write_tables(out: &mut String, summary: &Summary) {
             "| {name} | {property} | {operations} | {mark} {result} |"
         );
     }
+
     out.push_str("\n| check | result | details |\n|---|---|---|\n");
     for line in &summary.lines {
         let mark = mark(line.validity);

@@ -19,6 +19,39 @@ struct Arrow {
     arrived: Option<Time>,
 }
 
+/// A column of the diagram. The columns are sorted in the order of these variants.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Party {
+    /// All clients.
+    Clients,
+    /// A node. Comparing the lengths of the ids first puts n2 before n10.
+    Node { id_length: usize, id: String },
+    /// One of Maelstrom's services.
+    Service(String),
+}
+
+impl Party {
+    fn of(id: &str, nodes: &BTreeSet<&str>) -> Self {
+        if nodes.contains(id) {
+            Party::Node {
+                id_length: id.len(),
+                id: id.to_owned(),
+            }
+        } else if id.starts_with('c') {
+            Party::Clients
+        } else {
+            Party::Service(id.to_owned())
+        }
+    }
+
+    fn name(&self) -> &str {
+        match self {
+            Party::Clients => "clients",
+            Party::Node { id, .. } | Party::Service(id) => id,
+        }
+    }
+}
+
 /// Returns the messages that are nearest to `moments`, in order of time.
 ///
 /// Only nodes have a journal, so a message from or to another party has one time for both ends.
@@ -36,6 +69,7 @@ fn nearest(logs: &NodeLogs, nodes: &BTreeSet<&str>, moments: &[Time]) -> Vec<Arr
             nearest.pop_last();
         }
     }
+
     let arrow = |message: MessageRecord| {
         let is_only_record = !message.sent || !nodes.contains(&*message.dest);
         Arrow {
@@ -45,6 +79,7 @@ fn nearest(logs: &NodeLogs, nodes: &BTreeSet<&str>, moments: &[Time]) -> Vec<Arr
     };
     let mut arrows = Vec::from_iter(nearest.into_values().map(arrow));
     arrows.sort_by_key(|arrow| arrow.message.time);
+
     // Each receipt completes the earliest open arrow with the same text.
     for receipt in logs.messages().filter(|message| !message.sent) {
         let open = arrows.iter_mut().filter(|arrow| arrow.arrived.is_none());
@@ -62,34 +97,31 @@ pub(super) fn messages(logs: &NodeLogs, nodes: &BTreeSet<&str>, moments: &[Time]
     if arrows.is_empty() || moments.is_empty() {
         return html! {};
     }
-    // The columns are sorted by this key: one for all clients, then the nodes, then other parties.
-    // The length puts n2 before n10.
-    let column_key = |id: &str| match nodes.contains(id) {
-        true => (1, id.len(), id.to_owned()),
-        false if id.starts_with('c') => (0, 0, "clients".to_owned()),
-        false => (2, 0, id.to_owned()),
-    };
+
+    // Each party gets a column, and each distinct time gets a row.
+    let party = |id: &str| Party::of(id, nodes);
     let ends = arrows
         .iter()
         .flat_map(|arrow| [&arrow.message.src, &arrow.message.dest]);
-    let parties = BTreeSet::from_iter(ends.map(|id| column_key(id)));
+    let parties = BTreeSet::from_iter(ends.map(|id| party(id)));
     let times = arrows
         .iter()
         .flat_map(|arrow| [Some(arrow.message.time), arrow.arrived]);
     let times = BTreeSet::from_iter(times.flatten());
-    let x = |id: &str| MARGIN + COLUMN / 4 + parties.range(..column_key(id)).count() * COLUMN;
+    let x = |id: &str| MARGIN + COLUMN / 4 + parties.range(..party(id)).count() * COLUMN;
     let y = |time: Time| (3 + times.range(..time).count()) * ROW;
     let width = MARGIN + parties.len() * COLUMN;
     let height = (times.len() + 4) * ROW;
+
     html! {
         details.messages {
             summary { "The " (arrows.len()) " nearest messages" }
             p.note { "Each arrow ends in a dot where it arrived, or in ✕ if it was lost. "
                 "Its tooltip has the message." }
             svg viewBox={ "0 0 " (width) " " (height) } style={ "max-width:" (width) "px" } {
-                @for (index, (.., name)) in parties.iter().enumerate() {
+                @for (index, party) in parties.iter().enumerate() {
                     @let x = MARGIN + COLUMN / 4 + index * COLUMN;
-                    text.party x=(x) y=(ROW) { (name) }
+                    text.party x=(x) y=(ROW) { (party.name()) }
                     path.life d={ "M" (x) " " (2 * ROW) "V" (height) } {}
                 }
                 @for Arrow { message, arrived } in &arrows {

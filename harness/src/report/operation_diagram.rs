@@ -38,6 +38,7 @@ impl CompressedAxis {
             *at = position;
             last = Some(*time);
         }
+
         // Leave margins for faults that start before the first time or end after the last.
         let total = if position > 0.0 { position } else { 1.0 };
         for at in positions.values_mut() {
@@ -77,7 +78,10 @@ pub(super) fn diagram(
     let times = shown
         .iter()
         .flat_map(|(operation, _)| [Some(operation.invoked()), operation.completed()]);
-    let ends = (suspects.proven.iter()).flat_map(|fault| [fault.installed, fault.healed]);
+    let ends = suspects
+        .proven
+        .iter()
+        .flat_map(|fault| [fault.installed, fault.healed]);
     let axis = CompressedAxis::of(times.chain(ends).flatten());
     html! {
         div.scroll {

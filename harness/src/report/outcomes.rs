@@ -38,6 +38,7 @@ pub(super) fn dominant_failures(outcomes: &Outcomes) -> Option<String> {
     let counts = outcomes.by_operation.iter();
     let failing =
         counts.filter(|(f, count)| is_mostly_failing(f, count) && total(count) * 10 >= all);
+
     let parts = failing.map(|(f, count)| {
         let error = outcomes.errors.iter().find(|error| error.f == *f);
         let error = error.map_or(String::new(), |error| {
@@ -77,10 +78,12 @@ pub(super) fn outcomes_section(clients: &HistoryView) -> Markup {
             cell(info, info_latency)
         ])
     });
+
     let error_rows = errors.iter().map(|error| {
         let count = figure(grouped(error.count));
         cells![count, error.f, outcome(error), error.code, error.message]
     });
+
     html! {
         @if clients.count > 0 {
             section #operations {

@@ -9,7 +9,7 @@ use crate::verdict::Verdict;
 use ordeal_workloads::internal::PROBE_KEY;
 use ordeal_workloads::pairing::Operation;
 
-/// What the `node` of an operation is known to be.
+/// The meaning of the `node` of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Voice {
     /// The node that answered.
@@ -45,6 +45,7 @@ pub(super) fn response(operation: &Operation, subject: &Subject, voice: Voice) -
         let outcome = completion_text(operation, subject);
         return format!("{request} (sent to {node}) ended at {time} ({outcome})");
     };
+
     let is_rejected = success.value == false;
     if voice == Voice::Addressee {
         let sent = format!("(sent to {node})");
@@ -57,6 +58,7 @@ pub(super) fn response(operation: &Operation, subject: &Subject, voice: Voice) -
             (_, None) => format!("{request} {sent} was acknowledged at {time}"),
         };
     }
+
     match (invocation.f.as_str(), result) {
         ("cas" | "release", Some(_)) if is_rejected => {
             format!("{node} rejected {request} at {time}")

@@ -63,17 +63,19 @@ impl ListedRun {
         self.exit().map_or(Validity::Unknown, Exit::validity)
     }
 
-    /// Returns the verdict's headline, and the summary of its first axis that is not valid.
-    fn summary(&self) -> (String, &str) {
-        let Some(verdict) = &self.verdict else {
-            let headline = "no verdict: the run is in progress or was killed";
-            return (headline.to_owned(), "");
-        };
-        let failed = self
-            .worst_axis()
-            .filter(|axis| axis.validity != Validity::Valid);
-        let headline = Summary::of_run(verdict, Vec::new()).headline;
-        (headline, failed.map_or("", |axis| &axis.summary))
+    fn headline(&self) -> String {
+        match &self.verdict {
+            Some(verdict) => Summary::of_run(verdict, Vec::new()).headline,
+            None => "no verdict: the run is in progress or was killed".to_owned(),
+        }
+    }
+
+    /// Returns the summary of the worst axis, or an empty string if all are valid.
+    fn detail(&self) -> &str {
+        match self.worst_axis() {
+            Some(axis) if axis.validity != Validity::Valid => &axis.summary,
+            _ => "",
+        }
     }
 
     /// Returns the first of the axes with the worst result.
@@ -99,18 +101,6 @@ pub(crate) struct Filter {
 
 impl Filter {
     fn matches(&self, run: &ListedRun) -> bool {
-        let contains_text = |text: &str| text.to_lowercase().contains(&self.text.to_lowercase());
-        let in_facts = run
-            .facts
-            .iter()
-            .any(|(name, value)| contains_text(name) || contains_text(value));
-        let in_summary = || {
-            contains_text(&run.summary().0)
-                || run
-                    .worst_axis()
-                    .is_some_and(|axis| contains_text(&axis.summary))
-        };
-        let has_text = self.text.is_empty() || contains_text(&run.id) || in_facts || in_summary();
         let passes = |wanted: &str, matches: fn(&Verdict, &str) -> bool| {
             wanted.is_empty()
                 || run
@@ -128,7 +118,17 @@ impl Filter {
             && passes(&self.defect, |verdict, wanted| {
                 verdict.defects.iter().any(|defect| defect == wanted)
             })
-            && has_text
+            && (self.text.is_empty() || self.matches_text(run))
+    }
+
+    fn matches_text(&self, run: &ListedRun) -> bool {
+        let wanted = self.text.to_lowercase();
+        let is_match = |text: &str| text.to_lowercase().contains(&wanted);
+        let mut facts = run.facts.iter();
+        is_match(&run.id)
+            || facts.any(|(name, value)| is_match(name) || is_match(value))
+            || is_match(&run.headline())
+            || run.worst_axis().is_some_and(|axis| is_match(&axis.summary))
     }
 }
 
@@ -149,6 +149,7 @@ pub(crate) fn run_list_page(runs: &[ListedRun], campaigns: &[String], filter: &F
         (some, all) if some == all => format!("{}, {violated} failed", counted(all, "run")),
         (some, all) => format!("{some} of {}, {violated} failed", counted(all, "run")),
     };
+
     let body = html! {
         header {
             p.run { strong { "ordeal" } " · all runs" }
@@ -184,41 +185,26 @@ fn filters(runs: &[ListedRun], filter: &Filter) -> Markup {
     let values_of =
         |part: fn(&Verdict) -> &str| -> BTreeSet<&str> { verdicts().map(part).collect() };
     let defects = verdicts().flat_map(|verdict| verdict.defects.iter().map(String::as_str));
-    let choices = [
-        (
-            "verdict",
-            &filter.verdict,
-            runs.iter().map(ListedRun::word).collect(),
-        ),
-        (
-            "target",
-            &filter.target,
-            values_of(|verdict| &verdict.target),
-        ),
-        (
-            "workload",
-            &filter.workload,
-            values_of(|verdict| &verdict.workload),
-        ),
-        (
-            "nemesis",
-            &filter.nemesis,
-            values_of(|verdict| &verdict.nemesis),
-        ),
-        ("defect", &filter.defect, defects.collect()),
-    ];
-    html! {
-        form.filters action="/" method="get" {
-            @for (name, chosen, known) in choices {
-                label { (name) " "
-                    select name=(name) {
-                        option value="" { "any" }
-                        @for choice in known {
-                            option value=(choice) selected[choice == chosen] { (choice) }
-                        }
+    let select = |name: &str, chosen: &str, known: BTreeSet<&str>| {
+        html! {
+            label { (name) " "
+                select name=(name) {
+                    option value="" { "any" }
+                    @for choice in known {
+                        option value=(choice) selected[choice == chosen] { (choice) }
                     }
                 }
             }
+        }
+    };
+
+    html! {
+        form.filters action="/" method="get" {
+            (select("verdict", &filter.verdict, runs.iter().map(ListedRun::word).collect()))
+            (select("target", &filter.target, values_of(|verdict| &verdict.target)))
+            (select("workload", &filter.workload, values_of(|verdict| &verdict.workload)))
+            (select("nemesis", &filter.nemesis, values_of(|verdict| &verdict.nemesis)))
+            (select("defect", &filter.defect, defects.collect()))
             label { "seed " input name="seed" size="8" value=(filter.seed); }
             label { "version, commit or text " input name="text" value=(filter.text); }
             button type="submit" { "Filter" }
@@ -239,10 +225,12 @@ fn list(runs: &[&ListedRun]) -> Markup {
         "ok operations",
         "summary",
     ];
+
     let lines = runs.iter().take(RUNS_MAX).map(|run| {
         let verdict = run.verdict.as_ref();
         let cell = |part: fn(&Verdict) -> String| verdict.map_or(String::new(), part);
-        let (headline, detail) = run.summary();
+        let headline = run.headline();
+        let detail = run.detail();
         let compare = format!("compare {}", run.name());
         let archive = format!("/archive/{}", encode_path(&run.id));
         let defects = verdict.iter().flat_map(|verdict| &verdict.defects);

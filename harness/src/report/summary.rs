@@ -80,11 +80,13 @@ impl Summary {
         notes.extend(verdict.coverage.findings.iter().find_map(crash_points_note));
         notes.extend(unchecked_note(Axis::Consistency, consistency));
         notes.extend(unchecked_note(Axis::Durability, durability));
+
         let mut lines = Vec::from_iter(durability_line(durability, consistency));
         lines.push(axis_line(Axis::Progress, &verdict.progress));
         lines.extend(verdict.coverage.findings.iter().filter_map(coverage_line));
         let optional = verdict.all_axes().skip(verdict.axes().len());
         lines.extend(optional.map(|(name, axis)| axis_line(name, axis)));
+
         Summary {
             exit: verdict.status(),
             exit_code: Some(verdict.exit_status().code()),
@@ -157,7 +159,7 @@ impl Summary {
         has_failed.then_some(first.sentence.as_str())
     }
 
-    /// Returns the number of anomalies that the first `shown` descriptions do not stand for.
+    /// Returns the number of anomalies that the first `shown` descriptions do not cover.
     pub(super) fn anomalies_after(&self, shown: usize) -> usize {
         let counts = self.anomalies.iter().take(shown).map(|text| text.count);
         counts.fold(self.anomaly_count, usize::saturating_sub)
@@ -206,8 +208,8 @@ impl Row {
     }
 }
 
-/// Returns the operations that met no fault, if most of them failed. A cluster that did not
-/// recover explains that by itself.
+/// Returns the operations that no fault affected, if most of them failed. Returns `None` if
+/// the cluster did not recover, which already explains that.
 fn failing_baseline(verdict: &Verdict) -> Option<Baseline> {
     let statistics = &verdict.coverage.finding(Check::Operations)?.statistics;
     let baseline = Baseline::deserialize(statistics.get(Baseline::STATISTIC)?).ok()?;
@@ -217,30 +219,25 @@ fn failing_baseline(verdict: &Verdict) -> Option<Baseline> {
 
 /// Returns the labeled remarks that qualify the result of a run.
 fn notes(verdict: &Verdict) -> Vec<(&'static str, String)> {
-    let consistency = &verdict.consistency;
+    let is_violated = verdict.exit().validity() == Validity::Invalid;
+    let own_commands = verdict.own_commands.filter(|_| is_violated);
+
     let names = verdict.defects.join(", ");
     let defects = format!("{names} (seeded, so a violation is expected)");
     let episode = |EpisodeRef { number, theme }: &EpisodeRef| {
         format!("{number} ({theme}); episode.toml in the run directory has only this episode")
     };
-    let findings = [consistency, &verdict.progress].map(|axis| &axis.findings);
+
+    let findings = [&verdict.consistency, &verdict.progress].map(|axis| &axis.findings);
     let hint = findings.into_iter().flatten().find(|found| is_hint(found));
-    let has_failed = consistency.validity.max(verdict.durability.validity) == Validity::Invalid;
-    let documented = verdict.guarantees.documented_loss.clone();
-    let mut candidates = verdict.groups.iter().flat_map(|it| &it.first.candidates);
-    let destroyed_data = |id: &u32| verdict.lost_files.iter().any(|lost| lost.fault == *id);
-    let may_be_false_alarm = verdict.sync_ignored && candidates.any(destroyed_data);
-    let warning = "sync(2) and syncfs(2) could not be intercepted and had no effect, so confirm \
-                   this with `ordeal replay --disk ext4`";
-    let is_violated = verdict.exit().validity() == Validity::Invalid;
-    let own_commands = verdict.own_commands.filter(|_| is_violated);
+
     let notes = [
         ("exec", own_commands.map(|commands| commands.to_string())),
         ("defects", (!verdict.defects.is_empty()).then_some(defects)),
         ("episode", verdict.episode.as_ref().map(episode)),
         ("early stop", verdict.interrupted.clone()),
         ("hint", hint.map(|hint| hint.details.to_string())),
-        ("documented", if has_failed { documented } else { None }),
+        ("documented", documented_loss(verdict)),
         ("losses", permitted_losses(verdict)),
         ("excused", excuses(verdict, Effect::Excused)),
         ("undecided", excuses(verdict, Effect::Undecided)),
@@ -249,13 +246,39 @@ fn notes(verdict: &Verdict) -> Vec<(&'static str, String)> {
             "converged",
             verdict.convergence.map(|outcome| outcome.to_string()),
         ),
-        ("disks", may_be_false_alarm.then(|| warning.to_owned())),
+        ("disks", ignored_sync_warning(verdict)),
     ];
     let present = |(label, text): (_, Option<String>)| Some((label, text?));
     notes.into_iter().filter_map(present).collect()
 }
 
-/// Says how much the loss window has permitted. A valid run may omit its durability line.
+/// Returns the target's own documentation of its losses, if a safety check has failed.
+fn documented_loss(verdict: &Verdict) -> Option<String> {
+    let worst = verdict
+        .consistency
+        .validity
+        .max(verdict.durability.validity);
+    if worst != Validity::Invalid {
+        return None;
+    }
+    verdict.guarantees.documented_loss.clone()
+}
+
+/// Returns a warning if a violation may be a false alarm: the simulated disks ignored a kind of
+/// sync, and a candidate fault destroyed data.
+fn ignored_sync_warning(verdict: &Verdict) -> Option<String> {
+    let mut candidates = verdict
+        .groups
+        .iter()
+        .flat_map(|group| &group.first.candidates);
+    let destroyed_data = |id: &u32| verdict.lost_files.iter().any(|lost| lost.fault == *id);
+    let warning = "sync(2) and syncfs(2) could not be intercepted and had no effect, so confirm \
+                   this with `ordeal replay --disk ext4`";
+    (verdict.sync_ignored && candidates.any(destroyed_data)).then(|| warning.to_owned())
+}
+
+/// Describes the losses that the loss window has permitted. A valid run may omit its durability
+/// line.
 fn permitted_losses(verdict: &Verdict) -> Option<String> {
     let finding = verdict.durability.finding(Check::LossWindow)?;
     (verdict.exit() == Exit::Valid).then(|| finding.details.to_string())
@@ -263,7 +286,10 @@ fn permitted_losses(verdict: &Verdict) -> Option<String> {
 
 /// Lists the failures on which excuses had this `effect`, if there were any.
 fn excuses(verdict: &Verdict, effect: Effect) -> Option<String> {
-    let applied = verdict.excuses.iter().filter(|it| it.effect == effect);
+    let applied = verdict
+        .excuses
+        .iter()
+        .filter(|applied| applied.effect == effect);
     let descriptions = applied.map(ToString::to_string);
     descriptions.reduce(|all, next| format!("{all}; {next}"))
 }
@@ -283,7 +309,7 @@ fn is_hint(finding: &Finding) -> bool {
     Check::FailedFsyncs.produced(finding)
 }
 
-/// Returns true for a finding that only says why nothing was checked.
+/// Returns true for a finding that only states why nothing was checked.
 fn is_placeholder(finding: &Finding) -> bool {
     Check::NoHistory.produced(finding) || Check::Nothing.produced(finding)
 }
@@ -307,6 +333,7 @@ fn rows(name: &str, consistency: &AxisVerdict, durability: Option<&AxisVerdict>)
                 other.workload == finding.workload && other.validity == Validity::Invalid
             })
     };
+
     let row = |finding: &Finding| {
         let counts = level_detail(finding).or_else(|| element_counts(&finding.counts));
         // The property and the counts fully describe a valid workload. A file or an older verdict
@@ -335,6 +362,7 @@ fn rows(name: &str, consistency: &AxisVerdict, durability: Option<&AxisVerdict>)
             },
         }
     };
+
     let checks = consistency
         .findings
         .iter()
@@ -351,11 +379,13 @@ fn level_detail(finding: &Finding) -> Option<String> {
     let checked_level = level("level").filter(|name| !is_strictest(name));
     let strongest = checked_level.and(level("strongest_level"));
     let strongest = strongest.map(|level| format!("strongest level that holds: {level}"));
+
     let kinds = statistic("permitted").and_then(|counts| counts.as_object());
     let kinds = kinds.into_iter().flatten();
     let counts = kinds.filter_map(|(kind, n)| Some(format!("{} {kind}", grouped(n.as_u64()?))));
     let permitted = counts.reduce(|all, next| format!("{all}, {next}"));
     let permitted = permitted.map(|counts| format!("permitted: {counts}"));
+
     let parts = strongest.into_iter().chain(permitted);
     parts.reduce(|all, next| format!("{all}; {next}"))
 }
@@ -384,16 +414,22 @@ fn axis_line(axis: Axis, result: &AxisVerdict) -> StatusLine {
 fn durability_line(axis: &AxisVerdict, consistency: &AxisVerdict) -> Option<StatusLine> {
     let counts = |finding: &Finding| finding.counts.lost.zip(finding.counts.acknowledged);
     let totals = axis.findings.iter().filter_map(counts);
-    let Some((lost, acknowledged)) =
-        totals.reduce(|sum, next| (sum.0.saturating_add(next.0), sum.1.saturating_add(next.1)))
-    else {
+    let add = |(lost, acknowledged): (u64, u64), (more_lost, more_acknowledged)| {
+        (
+            lost.saturating_add(more_lost),
+            acknowledged.saturating_add(more_acknowledged),
+        )
+    };
+    let Some((lost, acknowledged)) = totals.reduce(add) else {
         return (!is_unchecked(axis)).then(|| axis_line(Axis::Durability, axis));
     };
+
     let writes = counted(acknowledged, "acknowledged write");
     let mut parts = vec![format!(
         "{} of {writes} missing in the final reads",
         grouped(lost)
     )];
+
     // Only the last value of a register is left for the final reads to check.
     let is_register = |finding: &Finding| Check::Linearizability.produced(finding);
     let mut findings = consistency.findings.iter();
@@ -402,6 +438,7 @@ fn durability_line(axis: &AxisVerdict, consistency: &AxisVerdict) -> Option<Stat
     {
         parts.push("these cannot show a write that was lost and then overwritten".to_owned());
     }
+
     for finding in &axis.findings {
         let is_covered_by_sum = match (finding.validity, counts(finding)) {
             _ if details::is_permitted(finding) => false,

@@ -55,6 +55,7 @@ pub(crate) fn inside(root: &Path, name: impl AsRef<Path>) -> Result<PathBuf, Uns
             }
         }
     }
+
     match path.metadata() {
         Ok(entry) if !entry.is_file() && !entry.is_dir() => Err(UnsafePath::Special(path)),
         _ => Ok(path),
@@ -105,7 +106,12 @@ pub(crate) fn replace(path: &Path, content: impl AsRef<[u8]>) -> io::Result<()> 
         file.sync_all()?;
         fs::rename(&part, path)
     };
-    write().inspect_err(|_| drop(fs::remove_file(&part)))
+
+    let written = write();
+    if written.is_err() {
+        let _ = fs::remove_file(&part);
+    }
+    written
 }
 
 #[cfg(test)]

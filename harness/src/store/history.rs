@@ -66,6 +66,7 @@ impl HistoryFile {
             source,
         })?;
         let mut lines = events(BufReader::with_capacity(1 << 16, file), Format::Jsonl);
+
         let mut has_failed = false;
         Ok((0..written).map_while(move |found| {
             if has_failed {

@@ -28,7 +28,7 @@ fn mount_as_hosts(path: &Path) -> io::Result<()> {
     let none = None::<&str>;
     loop {
         match mount(Some(path), HOSTS, none, MsFlags::MS_BIND, none) {
-            // Nothing can be mounted on the mount of a deleted file, so that one must go.
+            // A deleted file is mounted there, which prevents any further mount.
             Err(Errno::ENOENT) => umount2(HOSTS, MntFlags::MNT_DETACH).map_err(|errno| {
                 io::Error::other(format!(
                     "cannot unmount the deleted file behind it ({errno})"

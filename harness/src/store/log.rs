@@ -33,6 +33,7 @@ fn excerpt(bytes: &[u8], is_cut: bool, lines_max: usize) -> String {
     let is_continuation = |byte: &&u8| is_cut && **byte & 0xc0 == 0x80;
     let from = bytes.iter().take(3).take_while(is_continuation).count();
     let text = String::from_utf8_lossy(&bytes[from..]);
+
     let lines: Vec<&str> = text.lines().collect();
     let first = lines.len().saturating_sub(lines_max);
     let shown = lines.iter().enumerate().skip(first);

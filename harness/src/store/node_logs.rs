@@ -54,46 +54,46 @@ pub(crate) struct LogLine {
     pub(crate) text: String,
 }
 
+/// The length of a log at one time.
+#[derive(Clone, Copy, Debug)]
+struct Mark {
+    time: Time,
+    bytes: u64,
+}
+
 /// The index of the logs of one run.
 #[derive(Debug, Default)]
 pub(crate) struct NodeLogs {
     run: PathBuf,
     origin_ns: Option<u64>,
     /// The times and lengths of each log. Both increase, and the last length is that of the file.
-    marks: BTreeMap<Node, Vec<(Time, u64)>>,
+    marks: BTreeMap<Node, Vec<Mark>>,
 }
 
 impl NodeLogs {
     /// Reads the index of the run in the directory `run`. Unreadable files count as empty.
     pub(crate) fn open(run: &Path) -> Self {
-        let mut logs = NodeLogs::default();
-        run.clone_into(&mut logs.run);
-        let mut recorded: BTreeMap<Node, Vec<(Time, u64)>> = BTreeMap::new();
-        for mark in logs.records(LOG_TIMES_FILE) {
-            match mark {
+        let mut logs = NodeLogs {
+            run: run.to_owned(),
+            ..NodeLogs::default()
+        };
+
+        let mut recorded: BTreeMap<Node, Vec<Mark>> = BTreeMap::new();
+        for line in logs.records(LOG_TIMES_FILE) {
+            match line {
                 LogMark::Origin { origin_ns } => logs.origin_ns = Some(origin_ns),
                 LogMark::Length { time, node, bytes } => {
-                    let marks = recorded.entry(node).or_default();
-                    // A node may truncate its output.
-                    while marks
-                        .pop_if(|&mut (old_time, old_bytes)| old_time > time || old_bytes >= bytes)
-                        .is_some()
-                    {}
-                    marks.push((time, bytes));
+                    add_mark(recorded.entry(node).or_default(), Mark { time, bytes });
                 }
             }
         }
+
         for node in Node::first(NODES_MAX) {
             let Ok(length) = logs.log(node).and_then(|log| Ok(log.metadata()?.len())) else {
                 continue;
             };
             let mut marks = recorded.remove(&node).unwrap_or_default();
-            // Make the marks end at the file's actual length, which may differ from the recorded
-            // one.
-            let shorter_marks = marks.partition_point(|mark| mark.1 < length);
-            let end_time = marks.get(shorter_marks).or(marks.last()).map(|mark| mark.0);
-            marks.truncate(shorter_marks);
-            marks.push((end_time.unwrap_or_default(), length));
+            end_marks_at(&mut marks, length);
             logs.marks.insert(node, marks);
         }
         logs
@@ -111,9 +111,9 @@ impl NodeLogs {
 
     /// Returns the first time from `from` on at which output arrived.
     pub(crate) fn next_arrival(&self, from: Time) -> Option<Time> {
-        let next = |marks: &Vec<(Time, u64)>| {
-            let index = marks.partition_point(|mark| mark.0 < from);
-            Some(marks.get(index)?.0)
+        let next = |marks: &Vec<Mark>| {
+            let index = marks.partition_point(|mark| mark.time < from);
+            Some(marks.get(index)?.time)
         };
         self.marks.values().filter_map(next).min()
     }
@@ -130,14 +130,17 @@ impl NodeLogs {
         let Ok(pattern) = regex_lite::Regex::new(pattern) else {
             return false;
         };
-        self.nodes().any(|node| {
+        for node in self.nodes() {
             let mut is_found = false;
             self.read(node, during, |line| {
                 is_found = pattern.is_match(&line.text);
                 !is_found
             });
-            is_found
-        })
+            if is_found {
+                return true;
+            }
+        }
+        false
     }
 
     /// Passes the lines that `node` printed `during` an interval to `visit`, while it returns true.
@@ -150,10 +153,15 @@ impl NodeLogs {
         let (Some(marks), Ok(log)) = (self.marks.get(&node), self.log(node)) else {
             return;
         };
-        drop(read_lines(&log, offsets(marks, during), |end, text| {
-            let mark = marks.get(marks.partition_point(|mark| mark.1 < end));
-            mark.is_some_and(|&(time, _)| visit(LogLine { time, node, text }))
-        }));
+
+        // After a read error, the log counts as ending there.
+        let _ = read_lines(&log, offsets(marks, during), |end, text| {
+            let arrival = marks.partition_point(|mark| mark.bytes < end);
+            match marks.get(arrival) {
+                Some(&Mark { time, .. }) => visit(LogLine { time, node, text }),
+                None => false,
+            }
+        });
     }
 
     /// Returns the lines of all nodes that arrived `during` an interval, in order of time.
@@ -193,11 +201,33 @@ impl NodeLogs {
     }
 }
 
+/// Appends `new` to `marks`, and removes those that it contradicts, because a node may truncate its
+/// output.
+fn add_mark(marks: &mut Vec<Mark>, new: Mark) {
+    let is_contradicted = |old: &Mark| old.time > new.time || old.bytes >= new.bytes;
+    while marks.last().is_some_and(is_contradicted) {
+        marks.pop();
+    }
+    marks.push(new);
+}
+
+/// Makes `marks` end at the actual `length` of their file, which may differ from the recorded one.
+fn end_marks_at(marks: &mut Vec<Mark>, length: u64) {
+    let shorter = marks.partition_point(|mark| mark.bytes < length);
+    let last = marks.get(shorter).or(marks.last());
+    let time = last.map(|mark| mark.time).unwrap_or_default();
+    marks.truncate(shorter);
+    marks.push(Mark {
+        time,
+        bytes: length,
+    });
+}
+
 /// Returns the positions of the bytes that arrived `during` an interval.
-fn offsets(marks: &[(Time, u64)], during: &Range<Time>) -> Range<u64> {
+fn offsets(marks: &[Mark], during: &Range<Time>) -> Range<u64> {
     let length_before = |time| {
-        let earlier = &marks[..marks.partition_point(|mark| mark.0 < time)];
-        earlier.last().map_or(0, |mark| mark.1)
+        let earlier = &marks[..marks.partition_point(|mark| mark.time < time)];
+        earlier.last().map_or(0, |mark| mark.bytes)
     };
     length_before(during.start)..length_before(during.end.max(during.start))
 }
@@ -212,12 +242,14 @@ fn read_lines(
     if range.is_empty() {
         return Ok(());
     }
+
     // The first line may have begun earlier.
     let lookback = range.start.min(LINE_BYTES_MAX);
     let mut line = vec![0; usize::try_from(lookback).unwrap_or_default()];
     log.read_exact_at(&mut line, range.start - lookback)?;
     let earlier_bytes = line.iter().rev().take_while(|byte| **byte != b'\n').count();
     let mut end = log.seek(SeekFrom::Start(range.start - earlier_bytes as u64))?;
+
     let is_end_of_log = range.end >= log.metadata()?.len();
     let mut reader = BufReader::new(log.take(range.end - end));
     while end < range.end {
@@ -230,13 +262,11 @@ fn read_lines(
             // The line is too long, or `range` ends inside it. Its last byte tells which.
             count += reader.skip_until(b'\n')?;
             let mut last_byte = [0];
-            reader
-                .get_ref()
-                .get_ref()
-                .read_exact_at(&mut last_byte, (end + count as u64).max(1) - 1)?;
+            log.read_exact_at(&mut last_byte, (end + count as u64).saturating_sub(1))?;
             is_complete = last_byte == *b"\n" || is_end_of_log;
         }
         end += count as u64;
+
         let mut text = String::from_utf8_lossy(line.trim_ascii_end()).into_owned();
         if count > line.len() {
             text += &format!("… ({} more bytes)", count - line.len());

@@ -36,6 +36,7 @@ fn pack_one(path: &Path) -> io::Result<()> {
     let flags = OFlag::O_NOFOLLOW | OFlag::O_NONBLOCK;
     let file = options.custom_flags(flags.bits()).open(path)?;
     let length = file.metadata()?.len();
+
     let mut buffer = vec![0; CHUNK];
     let mut at = 0;
     let mut zeros_from = 0;
@@ -44,6 +45,8 @@ fn pack_one(path: &Path) -> io::Result<()> {
         at = from - from % BLOCK as u64;
         let wanted = usize::try_from(length - at).map_or(CHUNK, |left| left.min(CHUNK));
         file.read_exact_at(&mut buffer[..wanted], at)?;
+
+        // Each block with data ends a run of zeros.
         for block in buffer[..wanted].chunks(BLOCK) {
             if block.iter().any(|byte| *byte != 0) {
                 make_hole(&file, zeros_from, at)?;

@@ -66,15 +66,15 @@ impl RunProcesses {
                 mark: mark.map(Mark::number),
             });
         }
+
         let link = Path::new("/proc/self/ns/pid");
         let pid_namespace = fs::read_link(link).map_err(error_context("read", link))?;
         let init = ProcessIdentity::of(1).ok_or_else(|| io::ErrorKind::NotFound.into());
+        let init = init.map_err(error_context("read", Path::new("/proc/1/stat")))?;
         Ok(RunProcesses {
             outer,
             pid_namespace: pid_namespace.to_string_lossy().into_owned(),
-            init_at: init
-                .map_err(error_context("read", Path::new("/proc/1/stat")))?
-                .at,
+            init_at: init.at,
             mark: None,
         })
     }

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 /// The prefix of the directory's name.
 const PREFIX: &str = "ordeal-check-";
-/// The file that tells every process of the check to leave the directory in place.
+/// The file whose presence keeps every process of the check from removing the directory.
 const KEEP_FILE: &str = "keep";
 
 /// A directory under the system's temporary directory, which is removed with its contents on drop.
@@ -49,6 +49,7 @@ impl TemporaryDirectory {
         while let Some(directory) = pending.pop() {
             for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
                 let flags = MntFlags::MNT_DETACH | MntFlags::UMOUNT_NOFOLLOW;
+                // Several mounts may be stacked on one path.
                 while umount2(&entry.path(), flags).is_ok() {}
                 if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
                     pending.push(entry.path());

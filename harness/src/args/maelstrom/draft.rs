@@ -30,10 +30,12 @@ impl MaelstromArgs {
             nodes = u32::try_from(ids.len()).expect("the count is within NODES_MAX");
             settings.node_ids = ids;
         }
+
         let workload = settings.workload;
         let needs_settle_time = workload.is_eventual() || workload == MaelstromWorkload::Kafka;
         let settle = needs_settle_time.then_some(self.settle_time);
         let (clients, is_per_node) = self.concurrency;
+
         let nemesis = nemesis(&self.nemesis, nodes);
         // A short run must still have time for a whole fault.
         let mean_ms = self.nemesis_interval.min(self.time_limit / 2).as_millis();
@@ -43,6 +45,7 @@ impl MaelstromArgs {
         } else {
             fault_range.parse().ok()
         };
+
         let op_timeout = op_timeout(&settings);
         // A log is read with many polls, which may lag for the settle time.
         let full_read = match workload {
@@ -51,6 +54,7 @@ impl MaelstromArgs {
             }
             _ => op_timeout,
         };
+
         let system = describe(&self.bin, nodes, settle.unwrap_or_default());
         Ok(Draft {
             system: Some(system.map_err(Failure::usage)?),

@@ -1,6 +1,7 @@
 //! A campaign as Markdown, for example for a CI job summary.
 
 use super::{CampaignView, commands, report_of, result_of, tally};
+use crate::campaign::Group;
 use crate::report::figure::length_ms;
 use crate::report::markdown::escaped;
 use crate::report::run_list::encode_path;
@@ -17,7 +18,7 @@ pub(crate) fn markdown(view: &CampaignView<'_>) -> String {
     cut_to_size(whole_text(view))
 }
 
-/// Removes the last lines of a `text` that is too long, and says so.
+/// Removes the last lines of a `text` that is too long, and adds a note about that.
 fn cut_to_size(mut text: String) -> String {
     if text.len() <= BYTES_MAX {
         return text;
@@ -38,33 +39,11 @@ fn whole_text(view: &CampaignView<'_>) -> String {
     if let Some(reason) = &view.incomplete_reason {
         let _ = writeln!(out, "\nIncomplete: {}.", escaped(reason));
     }
+
     for group in &view.summary.groups {
-        let runs = counted(group.runs.len(), "run");
-        // The heading may include a node's crash message.
-        let _ = writeln!(out, "\n### {}", escaped(&view.heading(group)));
-        for line in view.details(group) {
-            let _ = writeln!(out, "\n{}", escaped(&line));
-        }
-        // An indented block cannot be closed by a node's message, as a fenced one can.
-        let commands = commands(group);
-        if !commands.is_empty() {
-            let lines = commands.join("\n    ");
-            let _ = writeln!(out, "\nIn the campaign's directory:\n\n    {lines}");
-        }
-        let _ = writeln!(out, "\n{runs}, shortest first:\n");
-        for run in group.runs.iter().take(RUNS_MAX) {
-            let took = length_ms(run.took_ms);
-            let summary = escaped(&result_of(run));
-            let link = match (escaped(&run.case), report_of(run)) {
-                (case, Some(report)) => format!("[{case}](./{})", encode_path(&report)),
-                (case, None) => case,
-            };
-            let _ = writeln!(out, "- {link}, {took}: {summary}");
-        }
-        if group.runs.len() > RUNS_MAX {
-            let _ = writeln!(out, "- … and {} more", group.runs.len() - RUNS_MAX);
-        }
+        write_group(&mut out, view, group);
     }
+
     let absences = view.absences();
     if !absences.is_empty() {
         out.push_str("\n### Not met\n\n");
@@ -72,6 +51,45 @@ fn whole_text(view: &CampaignView<'_>) -> String {
     for (label, text) in absences {
         let _ = writeln!(out, "- {label}: {}", escaped(&text));
     }
+
+    write_tables(&mut out, view);
+    out
+}
+
+/// Writes the section about one finding, or about one reason for undecided runs.
+fn write_group(out: &mut String, view: &CampaignView<'_>, group: &Group) {
+    // The heading may include a node's crash message.
+    let _ = writeln!(out, "\n### {}", escaped(&view.heading(group)));
+    for line in view.details(group) {
+        let _ = writeln!(out, "\n{}", escaped(&line));
+    }
+
+    // An indented block cannot be closed by a node's message, as a fenced one can.
+    let commands = commands(group);
+    if !commands.is_empty() {
+        let lines = commands.join("\n    ");
+        let _ = writeln!(out, "\nIn the campaign's directory:\n\n    {lines}");
+    }
+
+    let runs = counted(group.runs.len(), "run");
+    let _ = writeln!(out, "\n{runs}, shortest first:\n");
+    for run in group.runs.iter().take(RUNS_MAX) {
+        let took = length_ms(run.took_ms);
+        let summary = escaped(&result_of(run));
+        let case = escaped(&run.case);
+        let link = match report_of(run) {
+            Some(report) => format!("[{case}](./{})", encode_path(&report)),
+            None => case,
+        };
+        let _ = writeln!(out, "- {link}, {took}: {summary}");
+    }
+    if group.runs.len() > RUNS_MAX {
+        let _ = writeln!(out, "- … and {} more", group.runs.len() - RUNS_MAX);
+    }
+}
+
+/// Writes the tables of the results per combination, of the settings, and of the events.
+fn write_tables(out: &mut String, view: &CampaignView<'_>) {
     out.push_str("\n| target | workload | nemesis | runs |\n|---|---|---|---|\n");
     for row in &view.summary.rows {
         let [target, workload, nemesis] =
@@ -79,12 +97,14 @@ fn whole_text(view: &CampaignView<'_>) -> String {
         let counts = tally(&row.exits);
         let _ = writeln!(out, "| {target} | {workload} | {nemesis} | {counts} |");
     }
+
     if let Some(pairs) = view.pairs() {
         let _ = writeln!(out, "\n{pairs}.\n\n| setting | tested with |\n|---|---|");
     }
     for (setting, themes) in view.settings() {
         let _ = writeln!(out, "| {} | {} |", escaped(&setting), escaped(&themes));
     }
+
     let events = view.events();
     if !events.is_empty() {
         out.push_str("\n| event | reached in |\n|---|---|\n");
@@ -92,7 +112,6 @@ fn whole_text(view: &CampaignView<'_>) -> String {
     for (name, share) in events {
         let _ = writeln!(out, "| {} | {share} |", escaped(name));
     }
-    out
 }
 
 #[cfg(test)]

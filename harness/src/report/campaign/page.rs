@@ -20,6 +20,7 @@ pub(crate) fn page(view: &CampaignView<'_>) -> String {
     let settings = view.settings().into_iter();
     let settings = settings.map(|(setting, themes)| cells![setting, themes]);
     let absences = view.absences();
+
     let body = html! {
         header class=(status_class(summary.exit())) {
             p.run { strong { "ordeal" } " · campaign · " (view.name) }

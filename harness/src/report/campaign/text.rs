@@ -39,6 +39,7 @@ pub(crate) fn text(view: &CampaignView<'_>) -> String {
     if let Some(pairs) = view.pairs() {
         let _ = writeln!(out, "{pairs}; the report lists them");
     }
+
     for group in &view.summary.groups {
         let shortest = &group.runs[0];
         let _ = writeln!(out, "\n{}", printable::line(&view.heading(group)));
@@ -52,6 +53,7 @@ pub(crate) fn text(view: &CampaignView<'_>) -> String {
             let _ = writeln!(out, "  {}", printable::line(&report));
         }
     }
+
     let absences = view.absences();
     if !absences.is_empty() {
         out.push('\n');

@@ -77,6 +77,7 @@ fn faults_text(finding: &Finding) -> String {
         .iter()
         .map(|(_, counts)| u64::from(counts.planned))
         .sum();
+
     let total = format!("{} of {} confirmed", grouped(confirmed), grouped(planned));
     if finding.validity != Validity::Valid {
         return format!("{total}: {}", finding.details);
@@ -84,6 +85,7 @@ fn faults_text(finding: &Finding) -> String {
     if planned == 0 {
         return "none planned".to_owned();
     }
+
     classes.retain(|(_, counts)| counts.confirmed > 0);
     classes.sort_by_key(|(_, counts)| Reverse(counts.confirmed));
     let each = classes.iter().map(|(class, counts)| match *class {
