@@ -116,7 +116,10 @@ mod tests {
         assert_eq!(lines::<u64>(&path).unwrap(), [1, 2, 3]);
         // An outcome that cannot be written is still kept in memory.
         let read_only = Journal {
-            lines: Mutex::new((File::open(&path).unwrap(), vec![1, 2, 3])),
+            contents: Mutex::new(Contents {
+                file: File::open(&path).unwrap(),
+                done: vec![1, 2, 3],
+            }),
             path,
         };
         read_only.record(4).unwrap_err();

@@ -40,7 +40,7 @@ pub(super) fn check(survey: &Survey<'_>) -> Option<Finding> {
         }
     }
 
-    let logs = evidence.plan.log_patterns();
+    let logs = evidence.plan.cluster.log_patterns();
     let succeeded = evidence.events.iter().filter(|event| {
         let success = CommandOutcome::Succeeded;
         matches!(event.kind, NodeEventKind::TestCommand { outcome, .. } if outcome == success)
@@ -76,7 +76,7 @@ pub(super) fn check(survey: &Survey<'_>) -> Option<Finding> {
 
 /// Returns the coverage finding that counts log events and reached assertions, if there are any.
 pub(super) fn reached(&Survey { evidence, .. }: &Survey<'_>) -> Option<Finding> {
-    let logs = evidence.plan.log_patterns();
+    let logs = evidence.plan.cluster.log_patterns();
     let declared = logs.into_iter().flat_map(|logs| logs.events.keys());
     let mut facts = ReachedEvents {
         counts: declared.map(|name| (name.clone(), 0)).collect(),

@@ -4,7 +4,7 @@ mod journal;
 mod planner;
 
 pub(crate) use journal::Journal;
-pub(crate) use planner::{PlayedRound, SessionPlanner};
+pub(crate) use planner::SessionPlanner;
 
 use super::Plan;
 use super::clients::NO_WORKLOAD;

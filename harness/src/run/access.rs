@@ -25,6 +25,7 @@ use ordeal_nemesis::internal::OutsideProcess;
 use ordeal_nemesis::process::Lifecycle as _;
 use ordeal_workloads::workload::Workload;
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -77,15 +78,14 @@ impl Access {
     pub(super) fn answer(&self, query: Query, look_up: LookUp<'_>) -> Reply {
         let reply = match query {
             Query::Help => Ok(Reply::ok(help())),
-            Query::Status => Ok(self.status()),
-            Query::Check => self.check(),
-            Query::Logs { nodes, lines } => self.logs(nodes.as_deref(), lines, look_up),
-            Query::Exec(place, arguments) => self
-                .node_of(&place, look_up)
-                .and_then(|node| self.exec(node, &arguments)),
-            Query::Shell(place) => self
-                .node_of(&place, look_up)
-                .and_then(|node| self.shell(node)),
+            Query::Status => Ok(status::status(self)),
+            Query::Check => check::check(self),
+            Query::Logs { nodes, lines } => logs::logs(self, nodes.as_deref(), lines, look_up),
+            Query::Exec(place, arguments) => exec::node_of(self, &place, look_up)
+                .and_then(|node| exec::exec(self, node, &arguments)),
+            Query::Shell(place) => {
+                exec::node_of(self, &place, look_up).and_then(|node| exec::shell(self, node))
+            }
         };
         reply.unwrap_or_else(|message| Reply::error(Mistake::Invalid, message))
     }
@@ -97,7 +97,7 @@ impl Access {
             .collect()
     }
 
-    /// Returns the nodes that `word` stands for, which is a name or a placeholder.
+    /// Returns the nodes that `word` refers to, which is a name or a placeholder.
     fn find_nodes(&self, word: &str, look_up: LookUp<'_>) -> Result<Vec<Node>, String> {
         if word.starts_with('$') {
             return look_up(word);
@@ -110,6 +110,12 @@ impl Access {
                 Err(format!("unknown node `{word}`; expected one of: {names}"))
             }
         }
+    }
+
+    /// Returns the client address of `node`.
+    fn address_of(&self, node: Node) -> SocketAddr {
+        let ip = self.nodes.tasks.network.address(node);
+        self.parts.driver.address(ip)
     }
 
     fn processes_of(&self, node: Node) -> Vec<OutsideProcess> {
@@ -135,9 +141,9 @@ impl Access {
         }
     }
 
-    /// Tells the prompt which names this cluster has.
+    /// Gives the prompt the names of this cluster's nodes, faults and themes, for completion.
     fn offer_names(&self) {
-        let model = self.plan.model();
+        let model = self.plan.cluster.model();
         let mut names = self.interaction.prompt.names.lock();
         names.nodes = self.used_nodes().iter().map(Node::to_string).collect();
         if model.topology.roles.len() > 1 {

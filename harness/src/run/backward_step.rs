@@ -33,9 +33,13 @@ impl SteppedBack {
             .flat_map(|fault| fault.met_by.iter().copied())
             .filter_map(|(node, pid)| (nodes.state(node) == State::Running { pid }).then_some(node))
             .collect();
-        let topology = plan.topology();
+        let topology = plan.cluster.topology();
         for group in topology.groups() {
-            if plan.unsupported_in(group).contains(&FaultClass::Kill) {
+            if plan
+                .cluster
+                .unsupported_in(group)
+                .contains(&FaultClass::Kill)
+            {
                 selected.retain(|node| !topology.contains(group, *node));
             }
         }

@@ -8,7 +8,9 @@ use super::fault_states::FaultStates;
 use super::injection_context::InjectionContext;
 use super::recorder::Recorder;
 use crate::evidence::FaultLine;
-use crate::plan::{BackendChoices, Journal, Plan, ResolvedPlan};
+use crate::plan::{
+    BackendChoices, Journal, Plan, ResolvedPlan, SessionPlanner, read_backend_choices,
+};
 use crate::prompt::{Mistake, Query, Reply, Request};
 use crate::store::StoreError;
 use ordeal_checker::history::Time;
@@ -46,7 +48,7 @@ pub(super) fn run_session(
         access: &access,
         faults,
         lines: &context.lines,
-        backends: BackendChoices::stored(&access.directory.file("plan.toml")).unwrap_or_default(),
+        backends: read_backend_choices(&access.directory.file("plan.toml")).unwrap_or_default(),
         journal: Journal::default(),
         idle_since: access.clock.now(),
         rounds_played: 0,
@@ -82,6 +84,7 @@ impl Session<'_, '_> {
         }
     }
 
+    /// Runs the steps of a line that the user has typed.
     fn run_own_steps(&mut self, mut steps: Vec<Step>) -> Reply {
         if let Err(message) = self.journal.check_room(steps.len()) {
             return Reply::error(Mistake::Invalid, message);
@@ -121,17 +124,23 @@ impl Session<'_, '_> {
         self.run_steps(renamed.collect())
     }
 
+    fn planner(&self) -> SessionPlanner<'_> {
+        SessionPlanner::new(&self.access.plan, &*self.access.parts.target)
+    }
+
+    /// Runs one round of `theme`, and then heals all faults.
     fn play(&mut self, theme: &str) -> Reply {
-        let Access { plan, parts, .. } = self.access;
-        let round = match plan.round_of(theme, self.rounds_played, &*parts.target) {
+        let round = match self.planner().round_of(theme, self.rounds_played) {
             Ok(round) => round,
             Err(message) => return Reply::error(Mistake::Invalid, message),
         };
+
         self.rounds_played += 1;
         let mut played = self.run_theme_steps(round.steps);
         if let (None, Some(terms)) = (played.mistake, &round.terms) {
             played = self.run_generated(terms);
         }
+
         self.access.interaction.prompt.resume_line();
         let healed = self.clean_up();
         if played.mistake.is_some() {
@@ -141,13 +150,14 @@ impl Session<'_, '_> {
         }
     }
 
-    /// Runs a generated round. The generator makes up for a missed step, such as a lost election.
+    /// Runs a generated round. It continues after a missed step, such as a lost election.
     fn run_generated(&mut self, terms: &TermSettings) -> Reply {
         let plan = &self.access.plan;
         let mut source = TermSource::new(terms, plan.cluster.nodes, 1);
         let mut last = None;
         while let Some(next) = source.next_step(last.as_ref()) {
-            let reply = self.run_theme_steps(plan.adapt_generated(next.step));
+            let step = self.planner().adapt(next.step);
+            let reply = self.run_theme_steps(step);
             let is_cancelled =
                 self.access.interaction.prompt.is_line_cancelled() || self.access.is_stopped();
             last = Some(match reply.mistake {
@@ -191,11 +201,12 @@ impl Session<'_, '_> {
         Reply::default()
     }
 
+    /// Validates and runs one step, and adds it to the scenario if it did something.
     fn run_step(&mut self, written: Step) -> Reply {
         let access = self.access;
         let pause = length(&(self.idle_since..access.clock.now()));
         let steps = self.journal.followed_by(pause, written);
-        let plan = match access.plan.with_steps(steps, &*access.parts.target) {
+        let plan = match self.planner().with_steps(steps) {
             Ok(plan) => plan,
             Err(message) => return Reply::error(Mistake::Invalid, message),
         };
@@ -209,15 +220,19 @@ impl Session<'_, '_> {
         let mut source = ListedSteps::new(std::slice::from_ref(&step), number);
         let outcome = self.engine.run(&mut source).expect("there is a step");
         let during = start..access.clock.now();
+
         let new_id = self
             .faults
             .latest_id()
             .filter(|id| Some(*id) != earlier_fault);
-        // The faults of an exact control are only its means.
+        // A control step injects faults only to achieve its goal, so the reply ignores them.
         let new_id = new_id.filter(|_| !matches!(step, Step::Control(_)));
         let fault = new_id.map(|id| self.faults.status(id));
 
         let reply = reply_to(&step, outcome, fault.as_ref(), length(&during));
+
+        // A missed step is recorded only if it has changed the cluster. A lost election has done so
+        // if it raised the term.
         if reply.mistake != Some(Mistake::Missed) || has_acted(&step, fault.as_ref()) {
             self.offer_name(&step);
             self.record(plan, &during, &reply);
@@ -225,7 +240,7 @@ impl Session<'_, '_> {
             && let Some(campaign) = as_campaign(step)
         {
             let steps = self.journal.followed_by(pause, campaign);
-            if let Ok(plan) = access.plan.with_steps(steps, &*access.parts.target) {
+            if let Ok(plan) = self.planner().with_steps(steps) {
                 self.record(plan, &during, &reply);
             }
         }
@@ -250,6 +265,7 @@ impl Session<'_, '_> {
             self.record_events(number - 1, &pause, &Reply::ok("at the prompt"));
         }
         self.record_events(number, during, reply);
+
         if let Err(error) = self.save(&plan) {
             self.access.directory.alarm().raise(error);
         }
@@ -257,6 +273,7 @@ impl Session<'_, '_> {
         self.idle_since = self.access.clock.now();
     }
 
+    /// Writes the start and the end of the step `number` to `faults.jsonl`.
     fn record_events(&self, number: usize, during: &Range<Time>, reply: &Reply) {
         let result = match reply.mistake {
             Some(Mistake::Failed) => StepStatus::Failed,

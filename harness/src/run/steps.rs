@@ -11,6 +11,7 @@ use super::injection_context::InjectionContext;
 use super::session::run_session;
 use crate::checks::{Circumstances, outage};
 use crate::finding::anomaly_kind::AnomalyKind;
+use crate::plan::Workers;
 use ordeal_nemesis::Node;
 use ordeal_nemesis::internal::{
     Engine, EngineSettings, Episode, EpisodeListener, EpisodeRecord, FaultDriver, FaultKind,
@@ -40,7 +41,7 @@ impl StepRunner<'_> {
     pub(super) fn run(&self, ended: impl FnOnce()) -> Vec<FaultReport> {
         let plan = &self.context.plan;
         let settings = self.engine_settings();
-        let passes = if plan.faults.policy().is_timed {
+        let passes = if plan.faults.fills_time() {
             Passes::Endless
         } else {
             Passes::OnceWithin(plan.phases.time.0)
@@ -87,7 +88,7 @@ impl StepRunner<'_> {
             !SteppedBack::candidates(finished, outage.end_ns, plan, &**nodes).is_empty();
         // An external cluster outlives the run, and a stale final read would look like a loss.
         let needs_recovery =
-            plan.external().is_some() || plan.checks.guarantees.needs_convergence();
+            plan.cluster.external().is_some() || plan.checks.guarantees.needs_convergence();
         let is_deadlock = outage.faults.iter().all(|id| {
             let fault = self.fault_states.fault(*id);
             fault.is_some_and(|fault| fault.class() == FaultKind::Membership)
@@ -103,7 +104,7 @@ impl StepRunner<'_> {
         }
         EngineSettings {
             model,
-            policy: self.context.plan.faults.policy().steps,
+            policy: self.context.plan.faults.pacing().step_policy(),
             limits: self.limits(),
             seed: self.context.plan.seed,
         }
@@ -113,7 +114,9 @@ impl StepRunner<'_> {
         let plan = &self.context.plan;
         let election = self.context.times.elect;
         let op_timeout = plan.clients.op_timeout.0;
-        let writers = plan.each_worker().filter(|worker| !worker.is_reader());
+        let writers = Workers::of(plan)
+            .iter()
+            .filter(|worker| !worker.is_reader());
         let served = writers.filter_map(|writer| u16::try_from(writer.node + 1).ok());
 
         let mut bound = plan.phases.recovery_bound.0.max(election);
@@ -123,7 +126,7 @@ impl StepRunner<'_> {
             bound *= 2;
         }
         // A client first has to give up its last request, and to send others.
-        let requests = ATTEMPTS * plan.workers();
+        let requests = ATTEMPTS * plan.clients.worker_count();
         bound += op_timeout + Duration::from_secs(requests.into()) / plan.clients.rate;
 
         Limits {

@@ -39,7 +39,7 @@ pub(in crate::checks) fn finding(evidence: &Evidence) -> Option<Finding> {
 
 /// Counts the confirmed moves during which a confirmed fault stopped or cut off a node.
 fn interrupted_moves(evidence: &Evidence) -> usize {
-    let model = evidence.plan.model();
+    let model = evidence.plan.cluster.model();
     let faults = || confirmed(&evidence.record.faults);
     let operation = |fault: &FaultReport| model.data_operation(&fault.planned.fault);
     let disrupts = |fault: &FaultReport| {

@@ -26,9 +26,9 @@ pub(crate) fn schedule_declared(plan: &mut Plan) {
     if !plan.capabilities().needs_sandbox {
         return;
     }
-    let model = plan.model();
+    let model = plan.cluster.model();
     let mut bursts = declared_bursts(&model, REMOVAL_SEED);
-    let roles = plan.declared_roles().into_iter();
+    let roles = plan.cluster.declared_roles().into_iter();
     for role in roles.filter(|role| role.recover.is_some()) {
         let text = match model.topology.roles.len() {
             1 => "kill all".to_owned(),
@@ -39,7 +39,10 @@ pub(crate) fn schedule_declared(plan: &mut Plan) {
     }
 
     let can_crash = |node: &Node| {
-        let unsupported = || plan.unsupported_in(&model.topology.role_of(*node).group);
+        let unsupported = || {
+            plan.cluster
+                .unsupported_in(&model.topology.role_of(*node).group)
+        };
         node.0 <= model.topology.count() && !unsupported().contains(&FaultClass::Kill)
     };
     for node in plan.reporting_nodes().into_iter().filter(can_crash) {

@@ -5,7 +5,7 @@ use crate::external::{
 };
 use crate::output::console::print_error_line;
 use crate::output::shell::quoted_path;
-use crate::plan::Plan;
+use crate::plan::{ExternalFaults, Plan};
 use crate::run::cluster_view::ClusterView;
 use crate::run::deployment::{Backends, Deployment, Fact, UndoRecorder};
 use crate::run::error::RunError;
@@ -51,7 +51,7 @@ struct Attachment {
     leases: Arc<Leases>,
     /// The names and values that describe the cluster in reports.
     facts: Vec<Fact>,
-    /// The doubts about faults that their records cannot express.
+    /// The warnings about faults, for which their records have no field.
     warnings: Arc<Mutex<Vec<String>>>,
     /// The command that heals what this process cannot.
     heal_command: String,
@@ -66,24 +66,32 @@ impl Attachment {
         cluster: Arc<ClusterView>,
         live: Arc<Live>,
     ) -> Result<Self, RunError> {
-        let described = plan.cluster.system.as_ref().zip(plan.external());
+        let described = plan.cluster.system.as_ref().zip(plan.cluster.external());
         let (system, external) = described.expect("the plan describes an external cluster");
         let parts = &setting.parts;
         let directory = &setting.directory;
         let unfit = |message| RunError::Unfit(ClientError::new(message));
+
         let addresses = external.resolve().map_err(unfit)?;
-        let begun = (parts.programs).begin(directory.path(), &addresses, plan.cluster.nodes);
+        let programs = &parts.programs;
+        let begun = programs.begin(directory.path(), &addresses, plan.cluster.nodes);
         begun.map_err(RunError::Unfit)?;
-        Node::first(plan.cluster.nodes).try_for_each(|node| directory.node(node).map(drop))?;
+        for node in Node::first(plan.cluster.nodes) {
+            // This creates the node's directory.
+            directory.node(node)?;
+        }
+
         let address = |ip: &Ipv4Addr| parts.driver.address(*ip);
         let nodes = Vec::from_iter(addresses.iter().map(address));
         let reservation = reserve(&nodes, setting, &live)?;
+
         let commands = Commands {
             driver: parts.driver.clone(),
             addresses: addresses.clone(),
             runtime: tokio::runtime::Handle::current(),
         };
-        let checked = commands.check(&plan.external_classes());
+        let faults = ExternalFaults::of(plan).expect("the plan describes an external cluster");
+        let checked = commands.check(&faults.classes);
         checked.map_err(RunError::Declaration)?;
 
         let log = UndoLog::open(directory.path());
@@ -94,6 +102,7 @@ impl Attachment {
         if plan.has_external_faults() {
             live.log("undo", format!("if this run is killed: {heal_command}"));
         }
+
         let warnings = Arc::<Mutex<Vec<String>>>::default();
         let collected = warnings.clone();
         let warn: Warn = Box::new(move |message| {
@@ -103,6 +112,7 @@ impl Attachment {
                 all.push(message);
             }
         });
+
         let facts = facts(plan, external, &nodes, &prefix);
         let leases = Arc::new(Leases::new(commands, log, prefix, external.expiry(), warn));
         let has_responded = Box::new(move |node, since| cluster.has_responded_since(node, since));
@@ -197,6 +207,9 @@ fn facts(plan: &Plan, external: &External, addresses: &[SocketAddr], prefix: &st
         ("external nodes", Some(Vec::from_iter(nodes).join(", "))),
         ("key prefix", Some(prefix.to_owned())),
         ("faults", (!plan.has_external_faults()).then(unknown)),
-        ("fault expiry", plan.describe_expiry()),
+        (
+            "fault expiry",
+            ExternalFaults::of(plan).and_then(|faults| faults.describe_expiry()),
+        ),
     ]
 }

@@ -1,6 +1,6 @@
 //! The timing of a worker's requests: random gaps, periodic bursts and optional idle periods.
 
-use crate::plan::{Plan, Worker};
+use crate::plan::{Pace, Plan, Worker};
 use crate::run::traffic::Traffic;
 use ordeal_workloads::seed;
 use rand::RngExt;
@@ -99,7 +99,7 @@ impl WorkerPace {
             rests: worker.pauses_between_bursts().then_some(now),
             skips: worker.is_reader(),
             sprints: worker.starts_bursts_unpaced(plan),
-            follows_episodes: plan.is_paced_by_faults(),
+            follows_episodes: Pace::of(plan).is_set_by_faults(),
             is_steady: plan.capabilities().needs_steady_rate,
             is_node_down: Box::new(|| false),
         }
