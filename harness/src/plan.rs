@@ -82,7 +82,7 @@ pub(crate) use stored::{PlanFile, read_backend_choices, read_stored};
 pub(crate) use themes::{THEMES, built_in_themes};
 pub(crate) use validation::{can_be_run, validate};
 pub(crate) use variants::Variants;
-pub(crate) use worker::{Worker, Workers};
+pub(crate) use worker::{PlannedWorkers, Worker};
 
 use crate::maelstrom;
 use crate::output::node_names::NodeNames;

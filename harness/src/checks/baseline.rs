@@ -5,7 +5,7 @@ use super::disturbances::Disturbances;
 use crate::custom::OperationKinds;
 use crate::evidence::Evidence;
 use crate::finding::facts::Baseline;
-use crate::plan::Workers;
+use crate::plan::PlannedWorkers;
 use crate::time::latencies::is_timeout;
 use ordeal_checker::history::{EventKind, Time};
 use ordeal_workloads::Kind;
@@ -39,11 +39,11 @@ impl BaselineObserver {
     pub(super) fn new(evidence: &Evidence) -> Self {
         BaselineObserver {
             disturbances: Disturbances::of(evidence),
-            timeouts: Workers::of(&evidence.plan)
+            timeouts: PlannedWorkers::of(&evidence.plan)
                 .iter()
                 .map(|worker| worker.deadline)
                 .collect(),
-            stride: Workers::of(&evidence.plan).process_stride(),
+            stride: PlannedWorkers::of(&evidence.plan).process_stride(),
             kinds: evidence.plan.clients.kinds(),
             first_write: evidence.record.phases.first_write,
             has_shards: !evidence.shards.is_empty(),

@@ -21,7 +21,7 @@ use crate::finding::check::Check;
 use crate::finding::facts::{
     ActiveFaults, ClassCount, FaultCoverage, FaultOutcome, UnconfirmedFault, Unhealed,
 };
-use crate::plan::Workers;
+use crate::plan::PlannedWorkers;
 use crate::verdict::AxisVerdict;
 use activity::Activity;
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
@@ -63,7 +63,7 @@ impl<'a> Coverage<'a> {
     pub(super) fn record(&mut self, operation: &Operation) {
         let plan = &self.evidence.plan;
         let end = self.evidence.record.phases.healed.0;
-        let workers = Workers::of(plan);
+        let workers = PlannedWorkers::of(plan);
         let worker = operation.invocation.process.0 % workers.process_stride();
         if worker < u64::from(plan.clients.worker_count()) {
             let request = TimedRequest::of(operation, end, &self.kinds);

@@ -32,7 +32,7 @@ pub(super) const EPISODE_READERS_PER_NODE: u32 = 4;
 /// standard timeout divided by this value.
 const SHORT_TIMEOUT_DIVISOR: u32 = 4;
 /// One in this many standard workers pauses between bursts, and another one has a short timeout.
-/// [`Workers::special_roles`] has the conditions under which each role is used.
+/// [`PlannedWorkers::special_roles`] has the conditions under which each role is used.
 const WORKERS_PER_SPECIAL_ROLE: u32 = 5;
 /// The default request rate of a standard worker, in operations per second.
 const DEFAULT_RATE: u32 = 20;
@@ -208,7 +208,7 @@ pub(super) fn has_default_rate(clients: &ClientSettings) -> bool {
 /// All workers of a plan. They are numbered in this order: standard workers, long-timeout workers
 /// and readers.
 #[derive(Clone, Copy)]
-pub(crate) struct Workers<'a> {
+pub(crate) struct PlannedWorkers<'a> {
     clients: &'a ClientSettings,
     cluster: &'a ClusterSettings,
     faults: &'a Faults,
@@ -220,9 +220,9 @@ struct SpecialRoles {
     short_timeout: u32,
 }
 
-impl<'a> Workers<'a> {
+impl<'a> PlannedWorkers<'a> {
     pub(crate) fn of(plan: &'a Plan) -> Self {
-        Workers {
+        PlannedWorkers {
             clients: &plan.clients,
             cluster: &plan.cluster,
             faults: &plan.faults,
@@ -337,30 +337,30 @@ mod tests {
         for (workload, nemesis, pausing) in cases {
             let plan = plan(&format!("workload = '{workload}'; nemesis = '{nemesis}'")).unwrap();
             let short = plan.clients.op_timeout.0 / SHORT_TIMEOUT_DIVISOR;
-            let short_timeout = Workers::of(&plan)
+            let short_timeout = PlannedWorkers::of(&plan)
                 .iter()
                 .filter(|worker| worker.deadline == short);
             let short_timeout: Vec<u64> =
                 short_timeout.map(|worker| worker.number.into()).collect();
             assert!(short_timeout.len() >= 2, "{workload}");
             let reported = (0..u64::from(plan.clients.worker_count()))
-                .filter(|worker| Workers::of(&plan).has_short_timeout(*worker));
+                .filter(|worker| PlannedWorkers::of(&plan).has_short_timeout(*worker));
             assert_eq!(reported.collect::<Vec<_>>(), short_timeout, "{workload}");
-            let bursty = Workers::of(&plan)
+            let bursty = PlannedWorkers::of(&plan)
                 .iter()
                 .filter(Worker::pauses_between_bursts);
             assert_eq!(bursty.count(), pausing, "{workload}");
         }
         let explicit = plan("workload = 'set'; nemesis = 'mixed'; concurrency = 10").unwrap();
         let is_standard = |worker: Worker| worker.role == Role::Standard;
-        assert!(explicit.each_worker().all(is_standard));
+        assert!(PlannedWorkers::of(&explicit).iter().all(is_standard));
     }
 
     #[test]
     fn only_episodes_give_each_node_a_reader_with_the_long_timeout() {
         for (nemesis, expected) in [("mixed", &[0, 1, 2][..]), ("swarm", &[])] {
             let plan = plan(&format!("nemesis = '{nemesis}'; nodes = 3")).unwrap();
-            let readers = Workers::of(&plan).iter().filter(Worker::is_reader);
+            let readers = PlannedWorkers::of(&plan).iter().filter(Worker::is_reader);
             let slow = readers.filter(|reader| reader.deadline > plan.clients.op_timeout.0);
             assert_eq!(Vec::from_iter(slow.map(|reader| reader.node)), expected);
         }
@@ -370,7 +370,7 @@ mod tests {
     fn long_timeout_workers_can_replace_the_standard_ones() {
         assert!(plan("concurrency = 0; readers = 3").is_err());
         let slow = plan("concurrency = 0; long_timeout_clients = 3").unwrap();
-        let roles = Vec::from_iter(slow.each_worker().map(|worker| worker.role));
+        let roles = Vec::from_iter(PlannedWorkers::of(&slow).iter().map(|worker| worker.role));
         assert_eq!(roles, [Role::LongTimeout; 3]);
     }
 }

@@ -11,7 +11,7 @@ use super::injection_context::InjectionContext;
 use super::session::run_session;
 use crate::checks::{Circumstances, outage};
 use crate::finding::anomaly_kind::AnomalyKind;
-use crate::plan::Workers;
+use crate::plan::PlannedWorkers;
 use ordeal_nemesis::Node;
 use ordeal_nemesis::internal::{
     Engine, EngineSettings, Episode, EpisodeListener, EpisodeRecord, FaultDriver, FaultKind,
@@ -114,7 +114,7 @@ impl StepRunner<'_> {
         let plan = &self.context.plan;
         let election = self.context.times.elect;
         let op_timeout = plan.clients.op_timeout.0;
-        let writers = Workers::of(plan)
+        let writers = PlannedWorkers::of(plan)
             .iter()
             .filter(|worker| !worker.is_reader());
         let served = writers.filter_map(|writer| u16::try_from(writer.node + 1).ok());

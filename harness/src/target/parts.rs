@@ -1,7 +1,7 @@
 //! The parts of a target that a run uses.
 //!
 //! ```text
-//!   Topology       which nodes there are, and when they should serve      (`Plan::topology`)
+//!   Topology       which nodes there are, and when they should serve      (`plan/cluster.rs`)
 //!   NodePrograms   how each node starts; a `Deployment` provides the machines and fault backends
 //!   Driver         how to talk to the nodes: operations, status, admin operations, custom faults
 //! ```

@@ -1,7 +1,7 @@
 //! The output of `ordeal run --dry-run`.
 
 use crate::output::console::print_error_line;
-use crate::plan::{Plan, Workers};
+use crate::plan::{Plan, PlannedWorkers};
 use ordeal_workloads::workload::Workload;
 use std::fmt::Write as _;
 
@@ -24,7 +24,7 @@ pub(super) fn dry_run(
     if operations == 0 {
         return text;
     }
-    for worker in Workers::of(plan).iter() {
+    for worker in PlannedWorkers::of(plan).iter() {
         let mut requests = worker.requests(workload, plan.seed);
         let worker = worker.number;
         for _ in 0..operations {

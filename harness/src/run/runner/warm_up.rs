@@ -9,7 +9,7 @@ use super::probers::Probers;
 use super::workers::Workers;
 use crate::checks::{Circumstances, Symptom};
 use crate::evidence::NodeDeath;
-use crate::plan::{Pace, Workers};
+use crate::plan::{Pace, PlannedWorkers};
 use crate::run::error::RunError;
 use crate::run::restart_requests::RestartRequests;
 use ordeal_checker::history::Time;
@@ -114,7 +114,7 @@ impl<'r, 'a> WarmUp<'r, 'a> {
         let first_unused = sessions.map(|session| session.process().0 + 1).max();
         let first_unused = first_unused.unwrap_or(0);
 
-        let stride = Workers::of(&self.run.plan).process_stride();
+        let stride = PlannedWorkers::of(&self.run.plan).process_stride();
         let can_keep_ids = first_unused <= stride && !self.workers.context().has_sessions;
         if can_keep_ids {
             0

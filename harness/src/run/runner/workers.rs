@@ -1,7 +1,7 @@
 //! The tasks that run the workload, from the warm-up to the end of the main phase.
 
 use super::context::RunContext;
-use crate::plan::{Pacing, Plan, Workers};
+use crate::plan::{Pacing, Plan, PlannedWorkers};
 use crate::run::error::RunError;
 use crate::run::limit::Limit;
 use crate::run::worker::{
@@ -42,7 +42,7 @@ impl Workers {
             has_sessions: plan.checks.guarantees.needs_sessions(),
             has_writes: plan.faults.pacing() != Pacing::Rounds
                 || setting.workload.kinds().contains(&Kind::Write),
-            stride: Workers::of(plan).process_stride(),
+            stride: PlannedWorkers::of(plan).process_stride(),
         };
 
         Workers {
@@ -60,7 +60,7 @@ impl Workers {
 
     /// Makes later sessions use the timeouts and the number of workers in `plan`.
     pub(super) fn adopt_pace(&mut self, plan: &Plan) {
-        self.context.stride = Workers::of(plan).process_stride();
+        self.context.stride = PlannedWorkers::of(plan).process_stride();
         self.context.deadlines = Deadlines::of(plan);
     }
 
@@ -90,7 +90,7 @@ impl Workers {
         let mut generators = generators.into_iter();
         let sessions = self.connect(run, first_process).await?;
 
-        for (worker, session) in Workers::of(&run.plan).iter().zip(sessions) {
+        for (worker, session) in PlannedWorkers::of(&run.plan).iter().zip(sessions) {
             let generator = match generators.next() {
                 Some(generator) => generator,
                 None => worker.requests(&*run.setting.workload, run.plan.seed),
@@ -119,7 +119,7 @@ impl Workers {
         }
 
         let mut connecting = Vec::new();
-        for worker in Workers::of(&run.plan).iter() {
+        for worker in PlannedWorkers::of(&run.plan).iter() {
             let mut context = self.context.clone();
             context.deadlines.default = worker.deadline;
             let process = Process(first_process + u64::from(worker.number));

@@ -3,7 +3,7 @@
 
 use super::checks::check_startup;
 use super::timer::StartupTimer;
-use crate::plan::Workers;
+use crate::plan::PlannedWorkers;
 use crate::run::error::RunError;
 use crate::run::runner::context::RunContext;
 use crate::run::runner::probers::Probers;
@@ -68,7 +68,7 @@ pub(super) async fn require_empty_keys(
 fn initial_reads(run: &RunContext<'_>) -> Vec<Request> {
     let workload = &*run.setting.workload;
     let mut requests = Vec::from(workload.probes(1));
-    for worker in Workers::of(&run.plan).iter() {
+    for worker in PlannedWorkers::of(&run.plan).iter() {
         let mut generator = worker.requests(workload, run.plan.seed);
         requests.extend((0..REQUESTS).map(|_| generator.next_request()));
     }

@@ -1,7 +1,7 @@
 //! Measures the speed of the system at the start of the warm-up. The standard workers send their
 //! first requests back to back, in batches, until one shows that the plan's pace suits the system.
 
-use crate::plan::{Measurable, Measurement, Pace, Plan, Workers};
+use crate::plan::{Measurable, Measurement, Pace, Plan, PlannedWorkers};
 use crate::run::error::RunError;
 use crate::run::worker::{ClientSession, RunPhase, WorkerContext};
 use crate::target::ClientError;
@@ -45,7 +45,7 @@ impl TrialWorker {
         }
 
         let timeout = pace.timeout_for(latency).0;
-        let standard = Workers::of(plan)
+        let standard = PlannedWorkers::of(plan)
             .iter()
             .take(plan.clients.concurrency as usize);
         let workers = standard.map(|worker| {
