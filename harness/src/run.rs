@@ -92,7 +92,7 @@ pub(crate) use site::{ExternalSite, Isolation, LocalSite, ProvidedSite};
 pub(crate) use watch::FirstViolation;
 
 use crate::evidence::Evidence;
-use crate::plan::{Plan, ResolvedPlan};
+use crate::plan::{Plan, ResolvedPlan, Variants};
 use loaded_files::LoadedFiles;
 use recording::Recordings;
 use runner::Runner;
@@ -111,9 +111,7 @@ pub(crate) async fn run(
 
     // Store the measured pace and the generated steps in the plan, so that replaying and shrinking
     // repeat them.
-    let with_steps = evidence
-        .plan
-        .with_generated_steps(&evidence.record.episodes);
+    let with_steps = Variants::of(&evidence.plan).with_generated_steps(&evidence.record.episodes);
     if let Some(plan) = with_steps.or_else(|| is_measured.then(|| evidence.plan.clone())) {
         let resolved = ResolvedPlan { plan, backends };
         setting

@@ -5,6 +5,7 @@ use super::disturbances::Disturbances;
 use crate::custom::OperationKinds;
 use crate::evidence::Evidence;
 use crate::finding::facts::Baseline;
+use crate::plan::PlannedWorkers;
 use crate::time::latencies::is_timeout;
 use ordeal_checker::history::{EventKind, Time};
 use ordeal_workloads::Kind;
@@ -38,13 +39,12 @@ impl BaselineObserver {
     pub(super) fn new(evidence: &Evidence) -> Self {
         BaselineObserver {
             disturbances: Disturbances::of(evidence),
-            timeouts: evidence
-                .plan
-                .each_worker()
+            timeouts: PlannedWorkers::of(&evidence.plan)
+                .iter()
                 .map(|worker| worker.deadline)
                 .collect(),
-            stride: evidence.plan.process_stride(),
-            kinds: evidence.plan.kinds(),
+            stride: PlannedWorkers::of(&evidence.plan).process_stride(),
+            kinds: evidence.plan.clients.kinds(),
             first_write: evidence.record.phases.first_write,
             has_shards: !evidence.shards.is_empty(),
             served: BTreeMap::new(),

@@ -21,6 +21,7 @@ use crate::finding::check::Check;
 use crate::finding::facts::{
     ActiveFaults, ClassCount, FaultCoverage, FaultOutcome, UnconfirmedFault, Unhealed,
 };
+use crate::plan::PlannedWorkers;
 use crate::verdict::AxisVerdict;
 use activity::Activity;
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
@@ -51,7 +52,7 @@ impl<'a> Coverage<'a> {
         Coverage {
             evidence,
             workload,
-            kinds: evidence.plan.kinds(),
+            kinds: evidence.plan.clients.kinds(),
             service: ServiceCoverage::new(evidence, workload.kinds().into_iter().collect()),
             activity: Activity::new(evidence),
         }
@@ -62,12 +63,13 @@ impl<'a> Coverage<'a> {
     pub(super) fn record(&mut self, operation: &Operation) {
         let plan = &self.evidence.plan;
         let end = self.evidence.record.phases.healed.0;
-        let worker = operation.invocation.process.0 % plan.process_stride();
-        if worker < u64::from(plan.workers()) {
+        let workers = PlannedWorkers::of(plan);
+        let worker = operation.invocation.process.0 % workers.process_stride();
+        if worker < u64::from(plan.clients.worker_count()) {
             let request = TimedRequest::of(operation, end, &self.kinds);
             self.activity.record(&operation.invocation);
             // A timeout of a short-timeout client does not show that the cluster is unavailable.
-            if request.is_ok || !plan.has_short_timeout(worker) {
+            if request.is_ok || !workers.has_short_timeout(worker) {
                 let part = self.workload.part_of(&operation.invocation);
                 self.service.record(&request, part);
             }

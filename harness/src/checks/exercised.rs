@@ -37,13 +37,13 @@ impl<'a> Exercised<'a> {
         let faults = record.faults.iter();
         let confirmed = faults.filter(|fault| matches!(fault.effect, FaultEffect::Installed(_)));
         let confirmed: BTreeSet<_> = confirmed.map(|fault| fault.planned.fault.class()).collect();
-        let model = plan.model();
+        let model = plan.cluster.model();
         let classes = FaultKind::ALL.into_iter().filter(|class| match class {
             FaultKind::Custom => !model.custom.is_empty(),
             FaultKind::Upgrade => !model.upgrades.is_empty(),
             _ => true,
         });
-        let declared = plan.declared_workloads();
+        let declared = plan.cluster.declared_workloads();
         let declared = declared.unwrap_or(&record.declared_workloads);
         let workloads = declared.iter().filter(|name| !name.is_mix());
         let workloads = workloads.filter(|name| !self.served.contains(name.as_str()));

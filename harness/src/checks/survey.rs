@@ -52,7 +52,7 @@ impl<'a> Survey<'a> {
         let mut baseline = BaselineObserver::new(evidence);
         let mut stalls = StallObserver::new(evidence);
         let mut exercised = Exercised::new(evidence, input.workload);
-        let mut measurements = evidence.plan.measurements();
+        let mut measurements = evidence.plan.clients.measurements();
 
         let mut record = |operation: &Operation| {
             coverage.record(operation);

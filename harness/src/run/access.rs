@@ -143,7 +143,7 @@ impl Access {
 
     /// Gives the prompt the names of this cluster's nodes, faults and themes, for completion.
     fn offer_names(&self) {
-        let model = self.plan.model();
+        let model = self.plan.cluster.model();
         let mut names = self.interaction.prompt.names.lock();
         names.nodes = self.used_nodes().iter().map(Node::to_string).collect();
         if model.topology.roles.len() > 1 {

@@ -116,7 +116,7 @@ impl Audit {
     /// If a task panicked.
     pub(super) async fn end(self, plan: &Plan, record: &mut RunRecord) -> Result<(), JoinError> {
         let mut checked = Task::end(self.events).await?;
-        if let Some(finding) = checked.as_mut().filter(|_| plan.is_bundled()) {
+        if let Some(finding) = checked.as_mut().filter(|_| plan.cluster.is_bundled()) {
             let nodes = Node::first(plan.processes());
             let rotations = nodes.filter_map(|node| Raft::log_rotations(&self.directory, node));
             let statistics = &mut finding.statistics;

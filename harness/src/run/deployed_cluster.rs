@@ -98,7 +98,7 @@ impl DeployedCluster {
         let nodes = Arc::new(Nodes::new(
             &*deployment,
             tasks,
-            plan.topology(),
+            plan.cluster.topology(),
             parts.programs.clone(),
         ));
         start_spares(plan, &nodes, &roster)?;
@@ -142,7 +142,7 @@ impl DeployedCluster {
             ("ordeal commit", version::commit().map(str::to_owned)),
             ("kernel", Some(kernel)),
             ("version", target.version()),
-            ("roles", plan.describe_roles()),
+            ("roles", plan.cluster.describe_roles()),
             ("node names", plan.node_names().legend()),
             ("node flags", (!flags.is_empty()).then(|| flags.join(" "))),
         ];
@@ -222,7 +222,7 @@ fn start_spares(plan: &Plan, nodes: &Nodes, roster: &Roster) -> Result<(), RunEr
     for spare in Node::first(plan.processes()).skip(plan.cluster.nodes.into()) {
         if nodes.lifecycle(spare).joins_empty {
             roster.set(spare, Some(Standing::Outside));
-        } else if plan.faults.policy().starts_spares_early {
+        } else if !plan.faults.has_automatic_classes() {
             nodes.start(spare)?;
         }
     }
@@ -244,7 +244,7 @@ fn exit_handler(
         .stop_on_violation
         .then(|| setting.violation.clone());
     let cluster = cluster.clone();
-    let topology = plan.topology();
+    let topology = plan.cluster.topology();
 
     Box::new(move |death| {
         let node = death.node;

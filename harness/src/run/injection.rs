@@ -103,7 +103,7 @@ impl<'a> Nemesis<'a> {
         let injector = &FaultDriver {
             can_cause: crate::checks::can_cause,
             power_cut: &std::sync::Mutex::default(),
-            model: &plan.model(),
+            model: &plan.cluster.model(),
             declared: Some(&*context.nodes),
             stop_timeout: context.times.stop,
             deadline_clock: &context.deadline_clock,
@@ -124,7 +124,8 @@ impl<'a> Nemesis<'a> {
         };
 
         if let Faults::Schedule(schedule) = &plan.faults {
-            let has_leader = plan.has_visible_failover() && context.cluster.reports_leader();
+            let has_leader =
+                plan.cluster.has_visible_failover() && context.cluster.reports_leader();
             let pacing = Pacing {
                 awaits_elections: plan.injection.timing.await_elections && has_leader,
                 awaits_recovery: plan.injection.timing.await_recovery,

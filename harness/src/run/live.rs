@@ -177,7 +177,7 @@ impl Live {
         let clients = &plan.clients;
         let derived = format!(
             "{} clients, rate {}, timeout {}",
-            plan.workers(),
+            plan.clients.worker_count(),
             clients.rate,
             clients.op_timeout
         );

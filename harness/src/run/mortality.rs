@@ -109,7 +109,7 @@ mod tests {
 
     #[test]
     fn crashes_end_a_run_only_if_they_are_those_of_members() {
-        let topology = crate::tests::plan("nodes = 3").unwrap().topology();
+        let topology = crate::tests::plan("nodes = 3").unwrap().cluster.topology();
         for (transition, is_fatal) in [("leaving", false), ("kept", true)] {
             let mut mortality = Mortality::default();
             for node in ["n1", "n2"] {

@@ -70,7 +70,7 @@ impl ClusterObservers {
         let stop = CancellationToken::new();
         let times = setting.parts.target.times();
         let mut threads = Vec::new();
-        let topology = plan.topology();
+        let topology = plan.cluster.topology();
         let digests = Arc::<Mutex<Digests>>::default();
 
         for node in Node::first(deployed.network.nodes()) {

@@ -21,7 +21,7 @@ pub(super) struct RestartRequests {
 impl RestartRequests {
     /// Returns `None` if the target has no such patterns.
     pub(super) fn of(plan: &Plan, directory: &RunDirectory) -> Option<Self> {
-        let patterns = &plan.log_patterns()?.restart;
+        let patterns = &plan.cluster.log_patterns()?.restart;
         (!patterns.is_empty()).then(|| RestartRequests {
             patterns: Vec::from_iter(patterns.iter().map(|pattern| LinePattern::new(pattern))),
             directory: directory.clone(),

@@ -56,7 +56,11 @@ pub(super) fn needed_entries(plan: &Plan, commands: &BTreeMap<Node, NodeCommand>
         paths.extend([command.program.clone(), command.cwd.clone()]);
     }
     let mut texts = vec![plan.to_toml()];
-    texts.extend(plan.target_file().map(|file| file.display().to_string()));
+    texts.extend(
+        plan.cluster
+            .target_file()
+            .map(|file| file.display().to_string()),
+    );
     for path in paths {
         texts.push(path.display().to_string());
         // A symbolic link elsewhere may lead into the directory.

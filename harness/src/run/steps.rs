@@ -11,6 +11,7 @@ use super::injection_context::InjectionContext;
 use super::session::run_session;
 use crate::checks::{Circumstances, outage};
 use crate::finding::anomaly_kind::AnomalyKind;
+use crate::plan::PlannedWorkers;
 use ordeal_nemesis::Node;
 use ordeal_nemesis::internal::{
     Engine, EngineSettings, Episode, EpisodeListener, EpisodeRecord, FaultDriver, FaultKind,
@@ -40,7 +41,7 @@ impl StepRunner<'_> {
     pub(super) fn run(&self, ended: impl FnOnce()) -> Vec<FaultReport> {
         let plan = &self.context.plan;
         let settings = self.engine_settings();
-        let passes = if plan.faults.policy().is_timed {
+        let passes = if plan.faults.fills_time() {
             Passes::Endless
         } else {
             Passes::OnceWithin(plan.phases.time.0)
@@ -94,7 +95,7 @@ impl StepRunner<'_> {
 
         // An external cluster outlives the run, and a stale final read would look like a loss.
         let needs_recovery =
-            plan.external().is_some() || plan.checks.guarantees.needs_convergence();
+            plan.cluster.external().is_some() || plan.checks.guarantees.needs_convergence();
 
         // Only a cluster that serves can undo a membership change, so healing cannot end this.
         let is_deadlock = outage.faults.iter().all(|id| {
@@ -112,7 +113,7 @@ impl StepRunner<'_> {
         }
         EngineSettings {
             model,
-            policy: self.context.plan.faults.policy().steps,
+            policy: self.context.plan.faults.pacing().step_policy(),
             limits: self.limits(),
             seed: self.context.plan.seed,
         }
@@ -121,7 +122,9 @@ impl StepRunner<'_> {
     fn limits(&self) -> Limits {
         let plan = &self.context.plan;
         let op_timeout = plan.clients.op_timeout.0;
-        let writers = plan.each_worker().filter(|worker| !worker.is_reader());
+        let writers = PlannedWorkers::of(plan)
+            .iter()
+            .filter(|worker| !worker.is_reader());
         let numbers = writers.filter_map(|writer| u16::try_from(writer.node + 1).ok());
         let nodes_with_clients = BTreeSet::from_iter(numbers.map(Node));
 
@@ -149,7 +152,7 @@ impl StepRunner<'_> {
         }
 
         // A client first has to give up its last request, and to send others.
-        let requests = ATTEMPTS * plan.workers();
+        let requests = ATTEMPTS * plan.clients.worker_count();
         let time_to_send = Duration::from_secs(requests.into()) / plan.clients.rate;
         bound + plan.clients.op_timeout.0 + time_to_send
     }

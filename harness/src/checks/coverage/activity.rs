@@ -70,7 +70,7 @@ pub(super) struct Activity<'a> {
 impl<'a> Activity<'a> {
     pub(super) fn new(evidence: &'a Evidence) -> Self {
         let all = leaderships(evidence, evidence.record.phases.recovered);
-        let topology = evidence.plan.topology();
+        let topology = evidence.plan.cluster.topology();
         let mut groups: BTreeMap<_, Vec<Leadership<'a>>> = BTreeMap::new();
         for leadership in all {
             let group = (leadership.group(&topology), leadership.shard);
@@ -79,7 +79,7 @@ impl<'a> Activity<'a> {
 
         Activity {
             trace: evidence.record.trace.as_ref(),
-            kinds: evidence.plan.kinds(),
+            kinds: evidence.plan.clients.kinds(),
             elections: groups.values().map(|all| elections(all)).sum(),
             overlaps: groups.values().flat_map(|all| overlaps(all)).collect(),
             reads_at_old_leader: 0,
@@ -132,7 +132,7 @@ fn length_ns(time: &Range<Time>) -> u64 {
 /// Returns all leaderships, sorted by start time. Those that were never seen to end last until
 /// `end`.
 pub(super) fn leaderships(evidence: &Evidence, end: Time) -> Vec<Leadership<'_>> {
-    let topology = evidence.plan.topology();
+    let topology = evidence.plan.cluster.topology();
     let has_shards = |seen: &Observation| {
         seen.node
             .parse()

@@ -23,15 +23,15 @@ pub(in crate::checks) fn finding(evidence: &Evidence) -> Option<Finding> {
     let plan = &evidence.plan;
     let is_short = match cutoff(evidence) {
         Some(Cutoff::Limit) => true,
-        Some(Cutoff::Time) => plan.faults.policy().is_timed,
+        Some(Cutoff::Time) => plan.faults.fills_time(),
         None => false,
     };
     if is_short || evidence.record.interrupted.is_some() {
         return None;
     }
 
-    let mut groups = plan.data_groups_with_failover();
-    let topology = plan.topology();
+    let mut groups = plan.cluster.data_groups_with_failover();
+    let topology = plan.cluster.topology();
     let successors = successors(evidence);
     let has_failed_over = |group: &String| successors.iter().any(|it| it.group(&topology) == group);
     if groups.is_empty() || groups.iter().any(has_failed_over) {
@@ -39,12 +39,12 @@ pub(in crate::checks) fn finding(evidence: &Evidence) -> Option<Finding> {
     }
 
     // The user may never have named the only group.
-    if plan.topology().groups().len() == 1 {
+    if plan.cluster.topology().groups().len() == 1 {
         groups.clear();
     }
     let facts = NoDataFailover {
         groups,
-        timeout_ms: millis(plan.election_timeout()),
+        timeout_ms: millis(plan.cluster.election_timeout()),
     };
     Some(Check::Failover.finding(Validity::Unknown, &facts))
 }
@@ -52,7 +52,7 @@ pub(in crate::checks) fn finding(evidence: &Evidence) -> Option<Finding> {
 /// Returns the leaderships that began while a confirmed fault had taken out the predecessor. A
 /// transfer of the leadership, or an election after all nodes restart, is no failover.
 pub(super) fn successors(evidence: &Evidence) -> Vec<Leadership<'_>> {
-    let topology = evidence.plan.topology();
+    let topology = evidence.plan.cluster.topology();
     let mut last_leaders = BTreeMap::new();
     let mut successors = Vec::new();
 

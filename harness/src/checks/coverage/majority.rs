@@ -8,6 +8,7 @@
 //! ```
 
 use crate::evidence::Evidence;
+use crate::plan::Pacing;
 use ordeal_nemesis::internal::Step;
 use ordeal_nemesis::internal::{Confirmation, FaultEffect, FaultKind, FaultReport, Topology};
 use ordeal_nemesis::scenario::Condition;
@@ -28,7 +29,7 @@ const WINDOW_MIN_NS: u64 = 1_000_000_000;
 pub(super) fn periods(evidence: &Evidence) -> (Vec<IntervalNs>, Option<u64>) {
     let plan = &evidence.plan;
     let record = &evidence.record;
-    if plan.faults.policy().records_rounds {
+    if plan.faults.pacing() == Pacing::Rounds {
         let rounds = record.episodes.iter().flat_map(|episode| &episode.rounds);
         let rounds = rounds.filter(|round| !round.faults.is_empty());
         return (
@@ -44,7 +45,7 @@ pub(super) fn periods(evidence: &Evidence) -> (Vec<IntervalNs>, Option<u64>) {
         _ => false,
     });
 
-    let windows = windows(&record.faults, &plan.topology()).into_iter();
+    let windows = windows(&record.faults, &plan.cluster.topology()).into_iter();
     let stopped = record.phases.stopped.0;
     let mut periods = Vec::from_iter(windows.map(|(from, to)| (from, to.min(stopped))));
     periods.retain(|(from, to)| to.saturating_sub(*from) >= WINDOW_MIN_NS && !expects_outage);

@@ -30,7 +30,7 @@ impl<'a> ProbedKind<'a> {
     /// Describes a request of the probe. A read of the entire data set may take as long as its
     /// timeout.
     pub(crate) fn of(request: &'a Request, plan: &Plan) -> Self {
-        let kinds = plan.kinds();
+        let kinds = plan.clients.kinds();
         ProbedKind {
             f: request.f,
             kind: kinds.kind(request.f, &request.value),

@@ -75,7 +75,7 @@ fn findings(access: &Access, history: &HistoryFile) -> Result<Vec<Finding>, Fail
         results.retain(|(axis, _)| *axis == Axis::Consistency);
         results.into_iter().map(|(_, result)| result).collect()
     } else {
-        let mut checks = access.plan.checks(&*access.workload);
+        let mut checks = access.plan.checks.history_checks(&*access.workload);
         checks.retain(|check| check.axis() == Axis::Consistency);
         check_all(&checks, &budget, history.len(), events)?
     };

@@ -124,7 +124,7 @@ fn command(access: &Access, node: Option<Node>, arguments: &[String]) -> io::Res
         command.current_dir(access.directory.node(node).map_err(io::Error::other)?);
     }
 
-    let serving = Node::first(access.plan.topology().serving_count());
+    let serving = Node::first(access.plan.cluster.topology().serving_count());
     let addresses = Vec::from_iter(serving.map(|node| access.address_of(node).to_string()));
     command.env(ADDRESSES_VARIABLE, addresses.join(","));
     Ok(command)

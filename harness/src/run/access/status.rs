@@ -94,7 +94,7 @@ fn line_of(access: &Access, node: Node) -> NodeLine {
         None => access.cluster.view(node),
     };
     let (role, term) = report.map(|report| (report.role, report.term)).unzip();
-    let topology = access.plan.topology();
+    let topology = access.plan.cluster.topology();
     NodeLine {
         node,
         target_role: (topology.roles.len() > 1).then(|| topology.role_of(node).name.clone()),

@@ -57,7 +57,7 @@ impl OutputMonitor {
         cluster: &Arc<ClusterView>,
         live: &Arc<Live>,
     ) -> Result<Self, RunError> {
-        let patterns = plan.log_patterns().map(Patterns::of);
+        let patterns = plan.cluster.log_patterns().map(Patterns::of);
         let cluster = cluster.clone();
         let error = setting.declaration_error.clone();
         let has_trigger = has_log_trigger(plan);
@@ -75,7 +75,7 @@ impl OutputMonitor {
                 assertions: AssertionReader::new(log_path.with_file_name(ASSERTIONS_DIR)),
                 log_path,
                 log: Tail::default(),
-                echo: plan.shows_node_output().then(|| live.clone()),
+                echo: plan.clients.shows_node_output().then(|| live.clone()),
                 matches: BTreeMap::new(),
                 failures: HeldFailures::default(),
             }

@@ -34,7 +34,7 @@ pub(super) async fn heal_all(
     injection: Injection,
 ) -> Result<HealResult, RunError> {
     // An external cluster outlives the run, and without workers every cluster is silent.
-    let may_give_up = run.plan.external().is_none() && !run.control.stop.is_cancelled();
+    let may_give_up = run.plan.cluster.external().is_none() && !run.control.stop.is_cancelled();
 
     let mut healing = pin!(injection.heal());
     let since = tokio::select! {
@@ -93,7 +93,7 @@ pub(super) fn probe_deadline(
 
     let time_after_heal = if halt == Some(Halt::Abandoned) {
         // The final reads of a cluster that returns promptly may still show a loss.
-        run.plan.election_timeout().min(bound)
+        run.plan.cluster.election_timeout().min(bound)
     } else if has_had_its_time && is_silent(run) {
         bound
     } else {

@@ -4,7 +4,7 @@ use super::context::RunContext;
 use super::prompt;
 use crate::evidence::FaultLine;
 use crate::finding::facts::LostFiles;
-use crate::plan::Plan;
+use crate::plan::{FaultSource, Plan, Variants};
 use crate::run::error::RunError;
 use crate::run::injection::Injection;
 use crate::run::injection_context::InjectionContext;
@@ -60,7 +60,7 @@ impl FaultInjector {
         run: &RunContext<'_>,
         planned: ScheduledFault,
     ) -> Result<FaultReport, RunError> {
-        let plan = run.plan.with_only_fault(planned);
+        let plan = Variants::of(&run.plan).with_only_fault(planned);
         let injection = self.start(run, plan, Arc::default())?;
         let mut reports = injection.finish().await?.records;
         Ok(reports.swap_remove(0))
@@ -75,7 +75,7 @@ impl FaultInjector {
         group: Option<&str>,
         earlier: impl IntoIterator<Item = &FaultReport>,
     ) -> Result<FaultReport, RunError> {
-        let model = run.plan.model();
+        let model = run.plan.cluster.model();
         let mut fault = model.parse(notation).expect("the notation is valid");
         let has_several_roles = model.topology.roles.len() > 1;
         fault.scope = group.filter(|_| has_several_roles).map(str::to_owned);
@@ -99,7 +99,7 @@ impl FaultInjector {
     ) -> Result<Injection, RunError> {
         let setting = run.setting;
         Injection::start(InjectionContext {
-            session: prompt::access(run).filter(|_| plan.faults.policy().reads_prompt),
+            session: prompt::access(run).filter(|_| plan.faults.source() == FaultSource::Prompt),
             plan,
             time_for_faults: setting.time_for_faults(),
             backends: run.deployed.fault_backends(),

@@ -58,7 +58,8 @@ impl<'r> Startup<'r> {
         self.set_up(probers.count()).await?;
         require_empty_keys(run, &self.timer, probers).await?;
 
-        let has_one_leader = run.cluster.reports_leader() && run.plan.topology().roles.len() == 1;
+        let has_one_leader =
+            run.cluster.reports_leader() && run.plan.cluster.topology().roles.len() == 1;
         let mut last_failure = None;
         for attempt in 0.. {
             check_startup(run)?;

@@ -9,6 +9,7 @@ use super::probers::Probers;
 use super::workers::Workers;
 use crate::checks::{Circumstances, Symptom};
 use crate::evidence::NodeDeath;
+use crate::plan::{Pace, PlannedWorkers};
 use crate::run::error::RunError;
 use crate::run::restart_requests::RestartRequests;
 use ordeal_checker::history::Time;
@@ -74,7 +75,7 @@ impl<'r, 'a> WarmUp<'r, 'a> {
 
         let time_max = self.run.setting.time_for_warm_up_step(speed::TIME_MAX);
         if let Some(measurement) = speed::measure(&mut trial_workers, plan, time_max).await? {
-            let paced = plan.paced_for(measurement);
+            let paced = Pace::of(plan).plan_for(measurement);
             if paced.clients != plan.clients {
                 self.run.live.announce_pace(measurement, &paced);
             }
@@ -113,7 +114,7 @@ impl<'r, 'a> WarmUp<'r, 'a> {
         let first_unused = sessions.map(|session| session.process().0 + 1).max();
         let first_unused = first_unused.unwrap_or(0);
 
-        let stride = self.run.plan.process_stride();
+        let stride = PlannedWorkers::of(&self.run.plan).process_stride();
         let can_keep_ids = first_unused <= stride && !self.workers.context().has_sessions;
         if can_keep_ids {
             0
@@ -126,7 +127,7 @@ impl<'r, 'a> WarmUp<'r, 'a> {
     async fn wait(&self) {
         let run = &*self.run;
         let warm_up = run.plan.phases.warm_up.0;
-        let planned_length = if run.plan.faults.policy().is_timed {
+        let planned_length = if run.plan.faults.fills_time() {
             run.plan.phases.time.0 + warm_up
         } else {
             NO_PLANNED_LENGTH

@@ -35,7 +35,7 @@ pub(super) struct GroupWatch {
 
 impl GroupWatch {
     pub(super) fn new(run: &RunContext<'_>) -> Self {
-        let topology = run.plan.topology();
+        let topology = run.plan.cluster.topology();
         let is_leader_probed = topology.roles.len() <= 1 && run.plan.capabilities().has_history;
 
         // If the probes cover the only group, its status adds something only if it names a leader.

@@ -1,5 +1,6 @@
 //! The startup timeout, and the errors of a cluster that exceeds it.
 
+use crate::plan::Pace;
 use crate::run::error::RunError;
 use crate::run::runner::context::RunContext;
 use ordeal_checker::history::Time;
@@ -28,7 +29,7 @@ impl<'r> StartupTimer<'r> {
     /// so that a slow system gets far enough to be measured.
     pub(super) fn request_timeout(&self) -> Duration {
         let plan = &self.run.plan;
-        (self.waited() / 2).clamp(plan.clients.op_timeout.0, plan.longest_timeout())
+        (self.waited() / 2).clamp(plan.clients.op_timeout.0, Pace::of(plan).longest_timeout())
     }
 
     /// Returns the error for a cluster that was not set up in time. `last` is the last failure.
