@@ -175,7 +175,7 @@ pub(crate) fn groups<E, I: Iterator<Item = Result<Event, E>>>(
     history: impl Fn() -> Result<I, E>,
     workload: Option<&dyn Workload>,
 ) -> Result<Vec<Group>, E> {
-    let kinds = evidence.plan.kinds();
+    let kinds = evidence.plan.clients.kinds();
     let write_class = |invocation: &Event| {
         let part = workload.and_then(|workload| workload.part_of(invocation));
         let is_write = kinds.kind(&invocation.f, &invocation.value) == Kind::Write;

@@ -6,7 +6,7 @@ mod script;
 pub(crate) use script::{completion, events_of, invocation, operations, verdict_of};
 
 use crate::evidence::{Evidence, Observation, RECORD_FILE};
-use crate::plan::{Draft, Plan, PlanError};
+use crate::plan::{Draft, Plan, PlanError, validate};
 use crate::target::Targets;
 use crate::verdict::Verdict;
 use ordeal_checker::history::{Event, EventError, EventKind, Process, Time};
@@ -37,7 +37,7 @@ pub(crate) fn draft(text: &str) -> Draft {
 
 /// Validates a [`draft`], whose seed defaults to 7.
 pub(crate) fn plan(text: &str) -> Result<Plan, PlanError> {
-    draft(text).validate(&Targets::default(), || 7)
+    validate(draft(text), &Targets::default(), || 7)
 }
 
 /// Returns the record of a confirmed fault in a cluster of at most five nodes, which n1 leads.
@@ -67,6 +67,7 @@ pub(crate) fn record(fault: &str, window_ns: (u64, u64)) -> FaultReport {
         met_by: Vec::new(),
         began_ns: None,
         clock_usage: Default::default(),
+        was_needless: false,
     }
 }
 

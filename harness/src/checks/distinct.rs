@@ -396,7 +396,7 @@ fn crash_prevented_recovery(anomaly: &Anomaly, evidence: &Evidence) -> bool {
     let crashed = crashes(evidence).into_iter().map(|crash| crash.death.node);
     let down = BTreeSet::from_iter(crashed.filter(has_stayed_down));
 
-    let topology = evidence.plan.topology();
+    let topology = evidence.plan.cluster.topology();
     let is_cluster_down = !topology.is_available(&down, &BTreeSet::new());
     (down.iter()).any(|node| is_cluster_down || anomaly.nodes.contains(&node.to_string()))
 }

@@ -91,7 +91,7 @@ pub(crate) fn check_history(
         })
     };
 
-    let checks = plan.checks(workload);
+    let checks = plan.checks.history_checks(workload);
     let strict_results = run_checks(&checks, &Intervals::default(), &BTreeSet::new())?;
     let mut results = Vec::from_iter(checks.iter().map(HistoryCheck::axis).zip(strict_results));
     let Some(window) = plan.checks.guarantees.loss_window else {

@@ -12,6 +12,7 @@ use crate::failure::Failure;
 use crate::finding::axis::Axis;
 use crate::finding::check::Check;
 use crate::finding::facts::Baseline;
+use crate::plan::{FaultSource, Pacing};
 use Axis::{Assertions, Consistency, Coverage, Durability, Progress, Trace};
 use Function::{Fsyncs, Maybe, One};
 use ordeal_checker::finding::{Finding, Validity};
@@ -198,24 +199,24 @@ fn needs_only_polls(survey: &Survey<'_>) -> bool {
 }
 
 fn records_rounds(survey: &Survey<'_>) -> bool {
-    survey.evidence.plan.faults.policy().records_rounds
+    survey.evidence.plan.faults.pacing() == Pacing::Rounds
 }
 
 fn needs_every_step(survey: &Survey<'_>) -> bool {
-    survey.evidence.plan.faults.policy().requires_every_step
+    survey.evidence.plan.faults.source() != FaultSource::Nemesis
 }
 
 /// Returns true if a schedule ran to its end on a cluster that can be seen to replace its leader.
 fn must_fail_over(survey: &Survey<'_>) -> bool {
     let plan = &survey.evidence.plan;
     let record = &survey.evidence.record;
-    plan.faults.policy().requires_failover
+    plan.faults.pacing() == Pacing::Clock
         && record.interrupted.is_none()
-        && plan.has_visible_failover()
+        && plan.cluster.has_visible_failover()
 }
 
 fn is_default_run(survey: &Survey<'_>) -> bool {
-    survey.evidence.plan.faults.policy().requires_data_failover
+    survey.evidence.plan.faults.requires_data_failover()
 }
 
 fn is_measured(survey: &Survey<'_>) -> bool {

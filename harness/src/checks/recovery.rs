@@ -90,7 +90,7 @@ impl<'a> RecoveryObserver<'a> {
         let bound = evidence.record.recovery_bound(plan.phases.recovery_bound.0);
         RecoveryObserver {
             evidence,
-            recovery: RecoveryTracker::after(last_heal, kinds, plan.kinds(), bound),
+            recovery: RecoveryTracker::after(last_heal, kinds, plan.clients.kinds(), bound),
             diagnosis: Diagnosis::new(&evidence.record),
         }
     }

@@ -42,7 +42,7 @@ impl<'a> StallObserver<'a> {
             return;
         };
 
-        let kinds = self.evidence.plan.kinds();
+        let kinds = self.evidence.plan.clients.kinds();
         let is_write = kinds.kind(&invocation.f, &invocation.value) == Kind::Write;
         let is_answered = operation.success().is_some() || is_declined(completion);
 

@@ -7,7 +7,7 @@ use crate::evidence::resolve_run;
 use crate::external::{Commands, UndoLog};
 use crate::failure::Failure;
 use crate::output::console::{exit_after_printing, print, print_error_line};
-use crate::plan::Plan;
+use crate::plan::{Plan, read_stored};
 use crate::store::{RunDirectory, TemporaryDirectory, confined, lock_directory};
 use crate::target::Targets;
 use crate::target::system::{COMMANDS_LOCK, Description, System};
@@ -93,8 +93,8 @@ fn invalid_run(args: &HealArgs, message: impl Display) -> Failure {
 
 /// Reads the plan in the directory `run`, and checks that it is for an external cluster.
 fn external_plan(args: &HealArgs, run: &Path) -> Result<Plan, Failure> {
-    let plan = Plan::stored(&run.join("plan.toml"))?;
-    let Some(external) = plan.external() else {
+    let plan = read_stored(&run.join("plan.toml"))?;
+    let Some(external) = plan.cluster.external() else {
         let message = "the run's cluster was not external, so its faults ended with it";
         return Err(invalid_run(args, message));
     };
@@ -145,6 +145,7 @@ fn await_commands(run: &Path, plan: &Plan) -> bool {
 fn resolve_addresses(plan: &Plan) -> Vec<Option<Ipv4Addr>> {
     let mut addresses = Vec::new();
     for node in plan
+        .cluster
         .external()
         .into_iter()
         .flat_map(|external| &external.nodes)

@@ -111,7 +111,7 @@ impl ClusterView {
     /// Creates a view of the nodes of `plan`, with a substitute leader if `target` does not report
     /// one.
     pub(super) fn of(plan: &Plan, target: &dyn Target) -> Self {
-        let topology = plan.topology();
+        let topology = plan.cluster.topology();
         let reports_leader = target.tells_leader() && topology.has_leader;
 
         let groups = topology.groups().into_iter();
@@ -410,7 +410,7 @@ fn member_watch(plan: &Plan) -> MemberWatch {
     if !plan.watches_members() {
         return MemberWatch::default();
     }
-    let topology = plan.topology();
+    let topology = plan.cluster.topology();
     let group = topology.admin_group();
     let nodes = Node::first(plan.processes()).filter(|node| topology.contains(group, *node));
     let voters = BTreeSet::from_iter(topology.members(Some(group)));

@@ -38,7 +38,7 @@ impl EventFiles {
     ) -> Result<Self, RunError> {
         create_records(plan, directory)?;
         let mut files = EventFiles::default();
-        if plan.withholds_event_file() {
+        if plan.cluster.withholds_event_file() {
             return Ok(files);
         }
 

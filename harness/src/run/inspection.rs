@@ -70,7 +70,7 @@ pub(crate) async fn inspect(
     let start = setting.clock.now();
 
     let has_cas = plan.capabilities().has_cas;
-    let has_leader = plan.topology().has_leader;
+    let has_leader = plan.cluster.topology().has_leader;
     let request_settings = plan.request_settings();
     let timeout = TIMEOUT_MIN.max(plan.clients.op_timeout.0);
     let has_declared_faults = !plan.faults.scheduled().is_empty();

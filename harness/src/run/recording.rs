@@ -39,7 +39,7 @@ impl Recordings {
             history: record_history(directory)?,
             faults: record(directory, "faults.jsonl")?,
             cluster: record(directory, "cluster.jsonl")?,
-            shards: plan.topology().sharding.map(shards).transpose()?,
+            shards: plan.cluster.topology().sharding.map(shards).transpose()?,
             events: has_events
                 .then(|| record(directory, "events.jsonl"))
                 .transpose()?,

@@ -8,7 +8,9 @@ use super::fault_states::FaultStates;
 use super::injection_context::InjectionContext;
 use super::recorder::Recorder;
 use crate::evidence::FaultLine;
-use crate::plan::{BackendChoices, Journal, Plan, ResolvedPlan};
+use crate::plan::{
+    BackendChoices, Journal, Plan, ResolvedPlan, SessionPlanner, read_backend_choices,
+};
 use crate::prompt::{Mistake, Query, Reply, Request};
 use crate::store::StoreError;
 use ordeal_checker::history::Time;
@@ -46,7 +48,7 @@ pub(super) fn run_session(
         access: &access,
         faults,
         lines: &context.lines,
-        backends: BackendChoices::stored(&access.directory.file("plan.toml")).unwrap_or_default(),
+        backends: read_backend_choices(&access.directory.file("plan.toml")).unwrap_or_default(),
         journal: Journal::default(),
         idle_since: access.clock.now(),
         rounds_played: 0,
@@ -122,10 +124,13 @@ impl Session<'_, '_> {
         self.run_steps(renamed.collect())
     }
 
+    fn planner(&self) -> SessionPlanner<'_> {
+        SessionPlanner::new(&self.access.plan, &*self.access.parts.target)
+    }
+
     /// Runs one round of `theme`, and then heals all faults.
     fn play(&mut self, theme: &str) -> Reply {
-        let Access { plan, parts, .. } = self.access;
-        let round = match plan.round_of(theme, self.rounds_played, &*parts.target) {
+        let round = match self.planner().round_of(theme, self.rounds_played) {
             Ok(round) => round,
             Err(message) => return Reply::error(Mistake::Invalid, message),
         };
@@ -151,7 +156,8 @@ impl Session<'_, '_> {
         let mut source = TermSource::new(terms, plan.cluster.nodes, 1);
         let mut last = None;
         while let Some(next) = source.next_step(last.as_ref()) {
-            let reply = self.run_theme_steps(plan.adapt_generated(next.step));
+            let step = self.planner().adapt(next.step);
+            let reply = self.run_theme_steps(step);
             let is_cancelled =
                 self.access.interaction.prompt.is_line_cancelled() || self.access.is_stopped();
             last = Some(match reply.mistake {
@@ -200,7 +206,7 @@ impl Session<'_, '_> {
         let access = self.access;
         let pause = length(&(self.idle_since..access.clock.now()));
         let steps = self.journal.followed_by(pause, written);
-        let plan = match access.plan.with_steps(steps, &*access.parts.target) {
+        let plan = match self.planner().with_steps(steps) {
             Ok(plan) => plan,
             Err(message) => return Reply::error(Mistake::Invalid, message),
         };
@@ -234,7 +240,7 @@ impl Session<'_, '_> {
             && let Some(campaign) = as_campaign(step)
         {
             let steps = self.journal.followed_by(pause, campaign);
-            if let Ok(plan) = access.plan.with_steps(steps, &*access.parts.target) {
+            if let Ok(plan) = self.planner().with_steps(steps) {
                 self.record(plan, &during, &reply);
             }
         }

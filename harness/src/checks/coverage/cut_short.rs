@@ -9,6 +9,7 @@ use super::service::ServiceCoverage;
 use crate::evidence::Evidence;
 use crate::finding::check::Check;
 use crate::finding::facts::{CutShort, Cutoff, Share, ShareUnit, Tested};
+use crate::plan::Pacing;
 use ordeal_checker::finding::{Finding, Validity};
 use ordeal_nemesis::internal::{EpisodeRecord, Halt};
 use std::collections::BTreeSet;
@@ -26,7 +27,7 @@ pub(super) fn finding(service: &ServiceCoverage<'_>) -> Option<Finding> {
     let by = cutoff(evidence)?;
 
     let min_rounds = plan.checks.min_rounds.unwrap_or(MIN_ROUNDS).into();
-    let (share, rounds) = if plan.faults.policy().records_rounds {
+    let (share, rounds) = if plan.faults.pacing() == Pacing::Rounds {
         measure_episodes(service, min_rounds)
     } else {
         measure_schedule(service, min_rounds)
@@ -55,19 +56,20 @@ pub(super) fn finding(service: &ServiceCoverage<'_>) -> Option<Finding> {
 pub(super) fn cutoff(evidence: &Evidence) -> Option<Cutoff> {
     let plan = &evidence.plan;
     let record = &evidence.record;
-    let policy = plan.faults.policy();
     if record.interrupted.is_some() {
         return None;
     }
 
     // The limit is also recorded if it shortened only what follows the main phase.
     let is_by_limit = record.limit.is_some() && main_length(evidence) < plan.phases.time.0;
-    if !policy.records_rounds {
-        return (policy.has_fixed_times && is_by_limit).then_some(Cutoff::Limit);
+    match plan.faults.pacing() {
+        Pacing::Clock => return is_by_limit.then_some(Cutoff::Limit),
+        Pacing::Steps => return None,
+        Pacing::Rounds => {}
     }
 
     // An untimed plan may skip an episode before the time is up, to save time for required ones.
-    let is_by_time = record.is_time_up || !policy.is_timed;
+    let is_by_time = record.is_time_up || !plan.faults.fills_time();
     let cutoff = if is_by_limit {
         Some(Cutoff::Limit)
     } else {
@@ -90,7 +92,7 @@ fn principal_episodes(evidence: &Evidence) -> Vec<usize> {
     let mut principal = Vec::new();
     for (index, episode) in episodes.iter().enumerate() {
         let is_new_theme = themes.insert(&episode.theme);
-        if is_new_theme || !faults.policy().is_timed {
+        if is_new_theme || !faults.fills_time() {
             principal.push(index);
         }
     }

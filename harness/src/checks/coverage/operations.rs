@@ -7,6 +7,7 @@ use super::service::ServiceCoverage;
 use super::tally::{SAMPLE, Tally};
 use crate::finding::check::Check;
 use crate::finding::facts::{Period, Service, ServiceOutcome, Shortfall};
+use crate::plan::Pacing;
 use ordeal_checker::finding::{Finding, Validity};
 use ordeal_workloads::Kind;
 use serde_json::json;
@@ -78,7 +79,7 @@ fn starvation(service: &ServiceCoverage<'_>) -> Option<(Vec<Shortfall>, Period)>
     ];
 
     // The `episodes` check covers the rounds of episodes, which leaves only the main phase.
-    let records_rounds = service.evidence.plan.faults.policy().records_rounds;
+    let records_rounds = service.evidence.plan.faults.pacing() == Pacing::Rounds;
     let mut candidates = candidates
         .into_iter()
         .filter(|(periods, _)| !records_rounds || periods.is_empty());

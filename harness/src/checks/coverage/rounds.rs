@@ -9,6 +9,7 @@ use super::timing::is_unstarted;
 use crate::evidence::Evidence;
 use crate::finding::check::Check;
 use crate::finding::facts::{EpisodeCount, EpisodeCoverage, SteeredElections};
+use crate::plan::Pacing;
 use crate::time::clock::nanos;
 use ordeal_checker::finding::{Finding, Validity};
 use ordeal_nemesis::internal::{EpisodeRecord, FaultKind, FaultReport, Halt, Traffic};
@@ -39,7 +40,7 @@ pub(super) fn episodes<'a>(service: &ServiceCoverage<'a>) -> Vec<Series<'a, &'a 
     let planned = &service.evidence.plan.faults;
     let record = &service.evidence.record;
     let is_stop = |halt| matches!(halt, Some(Halt::Stopped | Halt::Silent));
-    let is_time_up = (planned.policy().is_timed || record.limit.is_some())
+    let is_time_up = (planned.fills_time() || record.limit.is_some())
         && record.interrupted.is_none()
         && record
             .episodes
@@ -110,10 +111,10 @@ pub(super) fn classes<'a>(service: &ServiceCoverage<'a>) -> Vec<Series<'a, Fault
 pub(super) fn held<'a>(service: &ServiceCoverage<'a>) -> Vec<Series<'a, IntervalNs>> {
     let plan = &service.evidence.plan;
     let record = &service.evidence.record;
-    if plan.faults.policy().records_rounds {
+    if plan.faults.pacing() == Pacing::Rounds {
         return Vec::new();
     }
-    let is_long = |(from, to): IntervalNs| to - from >= nanos(plan.election_timeout());
+    let is_long = |(from, to): IntervalNs| to - from >= nanos(plan.cluster.election_timeout());
     let long = service.periods.0.iter();
     let long = long.filter(|(period, _)| is_long(*period));
 
@@ -207,13 +208,14 @@ fn is_required(evidence: &Evidence, fault: &FaultReport) -> bool {
     let plan = &evidence.plan;
     let record = &evidence.record;
     let spec = &fault.planned.fault;
-    if plan.faults.policy().records_rounds {
+    if plan.faults.pacing() == Pacing::Rounds {
         return false;
     }
 
     let class = spec.class();
     if !plan.injection.nemesis.is_combined() {
-        let is_auxiliary = plan.is_sweep() && matches!(class, FaultKind::Admin | FaultKind::Custom);
+        let is_auxiliary = plan.injection.nemesis.is_sweep()
+            && matches!(class, FaultKind::Admin | FaultKind::Custom);
         return !is_auxiliary;
     }
 
@@ -225,7 +227,7 @@ fn is_required(evidence: &Evidence, fault: &FaultReport) -> bool {
     let is_cut_off = fault.window_ns.is_some_and(|(_, to)| to >= planned_end_ns)
         || is_unstarted(evidence, fault);
     // A role such as a proxy may never use its disk.
-    let may_have_idle_disk = class == FaultKind::Disk && plan.topology().roles.len() > 1;
+    let may_have_idle_disk = class == FaultKind::Disk && plan.cluster.topology().roles.len() > 1;
     let must_take_effect = is_certain(class) && spec.trigger.is_none() && !may_have_idle_disk;
     must_take_effect && !is_cut_off
 }

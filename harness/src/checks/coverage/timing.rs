@@ -60,7 +60,7 @@ pub(in crate::checks) fn check_failover(evidence: &Evidence) -> Option<Finding> 
         return None;
     }
 
-    let topology = plan.topology();
+    let topology = plan.cluster.topology();
     let group = |fault: &FaultReport| topology.group(fault.planned.fault.scope.as_deref());
     let faults: Vec<(&FaultReport, (u64, u64))> = record
         .faults
@@ -70,7 +70,7 @@ pub(in crate::checks) fn check_failover(evidence: &Evidence) -> Option<Finding> 
         .filter_map(|fault| Some((fault, fault.window_ns?)))
         .collect();
 
-    let timeout = plan.election_timeout();
+    let timeout = plan.cluster.election_timeout();
     let has_failed_over = faults.iter().any(|(fault, (from, to))| {
         leaders.iter().any(|leader| {
             // The leader of an unaffected shard proves nothing.

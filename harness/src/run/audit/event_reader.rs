@@ -83,7 +83,7 @@ impl EventReader {
     pub(super) fn open(plan: &Plan, directory: &RunDirectory, clock: RunClock) -> io::Result<Self> {
         let mut checker = Checker::new();
         let declared = plan.reporting_nodes();
-        let members = plan.topology().count();
+        let members = plan.cluster.topology().count();
 
         let open = |node: Node| {
             Ok(NodeFile {

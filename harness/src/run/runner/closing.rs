@@ -86,7 +86,7 @@ impl<'r> ClosingPhase<'r> {
     /// Changes the leader once for each other member of the admin group, and reads all data through
     /// each node that leads for the first time.
     async fn rotate_leaders(&mut self) -> Result<(), RunError> {
-        let topology = self.run.plan.topology();
+        let topology = self.run.plan.cluster.topology();
         let group = topology.admin_group();
         let mut members = topology.members(Some(group));
         if topology.has_shards(members[0]) {
@@ -130,7 +130,7 @@ impl<'r> ClosingPhase<'r> {
     async fn await_leader(&self, members: &[Node]) -> Option<Node> {
         let cluster = &self.run.cluster;
         let start = Instant::now();
-        let end = start + self.run.plan.election_timeout();
+        let end = start + self.run.plan.cluster.election_timeout();
 
         loop {
             let mut leaders = cluster.leaders();
@@ -165,7 +165,7 @@ impl<'r> ClosingPhase<'r> {
     /// Kills and restarts one group at a time, because a node may need another group to start.
     async fn restart_all(&mut self) -> Result<(), RunError> {
         let mut are_all_confirmed = true;
-        for group in self.run.plan.topology().groups() {
+        for group in self.run.plan.cluster.topology().groups() {
             let is_confirmed = self.inject("kill all", group).await?;
             are_all_confirmed &= is_confirmed;
         }

@@ -6,7 +6,7 @@ use crate::checks::Symptom;
 use crate::evidence::RunRecord;
 use crate::finding::facts::NodeEventKind;
 use crate::finding::signature::Signature;
-use crate::plan::Plan;
+use crate::plan::{FaultSource, Pacing, Plan};
 use crate::run::audit::Audit;
 use crate::run::cluster_view::ClusterView;
 use crate::run::deployed_cluster::DeployedCluster;
@@ -46,7 +46,7 @@ pub(super) fn launch<'a>(
     recordings: &Recordings,
 ) -> Result<Launched<'a>, RunError> {
     let load_monitor = LoadMonitor::start(setting.clock, setting.site.cpu_meter());
-    let mut history = HistoryRecorder::new(recordings.history.recorder(), plan.kinds());
+    let mut history = HistoryRecorder::new(recordings.history.recorder(), plan.clients.kinds());
 
     let mut cluster = ClusterView::of(&plan, &*setting.parts.target);
     cluster.revival = Revival::new(LiveKnown::new(&setting.known, setting.directory.path()));
@@ -55,7 +55,7 @@ pub(super) fn launch<'a>(
     let mut live = Live::new(setting.clock, history.counters.clone(), cluster.clone());
     live.names = plan.node_names().into();
     live.is_detailed = setting.is_verbose;
-    live.lists_faults = plan.faults.policy().lists_each_fault;
+    live.lists_faults = plan.faults.pacing() != Pacing::Rounds;
     let live = Arc::new(live);
 
     let is_set_up = Arc::new(AtomicBool::new(false));
@@ -119,7 +119,10 @@ fn initial_record(plan: &Plan, setting: &RunSetting, deployed: &DeployedCluster)
         facts: deployed.facts(plan, setting),
         commit: setting.build.commit.clone(),
         build: Some(setting.build.clone()),
-        target_file: plan.target_file().map(|file| file.display().to_string()),
+        target_file: plan
+            .cluster
+            .target_file()
+            .map(|file| file.display().to_string()),
         known: setting.known.clone(),
         rerun: setting.rerun.clone(),
         declared_workloads: setting.parts.target.serves_with(&plan.cluster.node_flags),
@@ -136,7 +139,7 @@ fn watch_history(
     live: &Arc<Live>,
 ) -> Result<(), RunError> {
     if plan.watches_for_violations()
-        && let Some(monitor) = plan.monitor(&*setting.workload)
+        && let Some(monitor) = plan.checks.monitor(&*setting.workload)
     {
         let is_built_in = plan.capabilities().has_built_in_operations;
         let watcher = Watcher::new(monitor, setting.known.clone(), is_built_in);
@@ -175,8 +178,8 @@ fn setup_watcher(is_set_up: Arc<AtomicBool>) -> Subscriber {
 
 /// Returns a subscriber that logs each node that reports itself as leader, if `plan` asks for that.
 fn election_announcer(plan: &Plan, live: Arc<Live>) -> Subscriber {
-    let is_wanted = plan.faults.policy().announces_elections;
-    let topology = plan.topology();
+    let is_wanted = plan.faults.source() == FaultSource::Prompt;
+    let topology = plan.cluster.topology();
     let announced = Mutex::new(BTreeSet::new());
 
     Box::new(move |event| {

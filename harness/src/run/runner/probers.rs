@@ -116,8 +116,8 @@ impl Probers {
 
 /// Creates sessions whose process ids follow those of the workers, which begin at `first_process`.
 fn new_sessions(plan: &Plan, context: &WorkerContext, first_process: u64) -> Vec<ClientSession> {
-    let processes = (first_process + u64::from(plan.workers())..).map(Process);
-    let nodes = 0..usize::from(plan.topology().serving_count());
+    let processes = (first_process + u64::from(plan.clients.worker_count())..).map(Process);
+    let nodes = 0..usize::from(plan.cluster.topology().serving_count());
     nodes
         .zip(processes)
         .map(|(node, process)| ClientSession::new(context.clone(), process, node))

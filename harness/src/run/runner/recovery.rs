@@ -361,7 +361,7 @@ impl<'r> Recovery<'r> {
             return Ok(());
         };
 
-        let topology = self.run.plan.topology();
+        let topology = self.run.plan.cluster.topology();
         let members = topology.members(Some(topology.admin_group()));
         let members_and_spares = Node::first(self.run.plan.processes())
             .filter(move |node| topology.contains(topology.admin_group(), *node));

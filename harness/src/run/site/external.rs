@@ -5,7 +5,7 @@ use crate::external::{
 };
 use crate::output::console::print_error_line;
 use crate::output::shell::quoted_path;
-use crate::plan::Plan;
+use crate::plan::{ExternalFaults, Plan};
 use crate::run::cluster_view::ClusterView;
 use crate::run::deployment::{Backends, Deployment, Fact, UndoRecorder};
 use crate::run::error::RunError;
@@ -66,7 +66,7 @@ impl Attachment {
         cluster: Arc<ClusterView>,
         live: Arc<Live>,
     ) -> Result<Self, RunError> {
-        let described = plan.cluster.system.as_ref().zip(plan.external());
+        let described = plan.cluster.system.as_ref().zip(plan.cluster.external());
         let (system, external) = described.expect("the plan describes an external cluster");
         let parts = &setting.parts;
         let directory = &setting.directory;
@@ -90,7 +90,8 @@ impl Attachment {
             addresses: addresses.clone(),
             runtime: tokio::runtime::Handle::current(),
         };
-        let checked = commands.check(&plan.external_classes());
+        let faults = ExternalFaults::of(plan).expect("the plan describes an external cluster");
+        let checked = commands.check(&faults.classes);
         checked.map_err(RunError::Declaration)?;
 
         let log = UndoLog::open(directory.path());
@@ -206,6 +207,9 @@ fn facts(plan: &Plan, external: &External, addresses: &[SocketAddr], prefix: &st
         ("external nodes", Some(Vec::from_iter(nodes).join(", "))),
         ("key prefix", Some(prefix.to_owned())),
         ("faults", (!plan.has_external_faults()).then(unknown)),
-        ("fault expiry", plan.describe_expiry()),
+        (
+            "fault expiry",
+            ExternalFaults::of(plan).and_then(|faults| faults.describe_expiry()),
+        ),
     ]
 }

@@ -85,7 +85,7 @@ impl Site for ProvidedSite {
         setting: &RunSetting,
         watchers: Watchers,
     ) -> Result<Box<dyn Deployment>, RunError> {
-        let topology = plan.topology();
+        let topology = plan.cluster.topology();
         let interrupt = setting.interrupt.clone();
         let groups = topology.groups().into_iter();
 

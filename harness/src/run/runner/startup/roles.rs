@@ -42,7 +42,7 @@ pub(super) struct RoleStarter<'r> {
 
 impl<'r> RoleStarter<'r> {
     pub(super) fn new(run: &'r RunContext<'r>, timer: &'r StartupTimer<'r>) -> Self {
-        let topology = run.plan.topology();
+        let topology = run.plan.cluster.topology();
         let mut waiting = Vec::new();
         let mut predecessors = BTreeSet::new();
         for role in &topology.roles {

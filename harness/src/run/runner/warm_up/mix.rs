@@ -3,6 +3,7 @@
 
 use crate::custom::OperationKinds;
 use crate::finding::details;
+use crate::plan::Pacing;
 use crate::run::runner::context::RunContext;
 use crate::store::{HistoryFile, RunDirectory};
 use ordeal_checker::finding::Validity;
@@ -20,7 +21,7 @@ const ROUNDS_MAX: usize = 5;
 /// Runs the workloads of a mix until each has a write and a conclusive consistency check.
 pub(super) async fn use_each_workload(run: &RunContext<'_>) {
     // Only episodes can leave a workload out, because each focuses the clients on a few of them.
-    if !run.plan.faults.policy().sets_pace {
+    if run.plan.faults.pacing() != Pacing::Rounds {
         return;
     }
 

@@ -1,7 +1,7 @@
 //! Measures the speed of the system at the start of the warm-up. The standard workers send their
 //! first requests back to back, in batches, until one shows that the plan's pace suits the system.
 
-use crate::plan::{Measurable, Measurement, Plan};
+use crate::plan::{Measurable, Measurement, Pace, Plan, PlannedWorkers};
 use crate::run::error::RunError;
 use crate::run::worker::{ClientSession, RunPhase, WorkerContext};
 use crate::target::ClientError;
@@ -38,13 +38,16 @@ impl TrialWorker {
     /// Returns the standard workers of `plan`, or none if it has nothing to measure. A single
     /// request has taken `latency`, which determines their timeout.
     pub(super) fn all(plan: &Plan, context: &WorkerContext, latency: Duration) -> Vec<TrialWorker> {
-        let is_wanted = plan.measures(Measurable::OpTimeout) || plan.measures(Measurable::Rate);
+        let pace = Pace::of(plan);
+        let is_wanted = pace.measures(Measurable::OpTimeout) || pace.measures(Measurable::Rate);
         if !is_wanted || !plan.capabilities().has_history {
             return Vec::new();
         }
 
-        let timeout = plan.timeout_for(latency).0;
-        let standard = plan.each_worker().take(plan.clients.concurrency as usize);
+        let timeout = pace.timeout_for(latency).0;
+        let standard = PlannedWorkers::of(plan)
+            .iter()
+            .take(plan.clients.concurrency as usize);
         let workers = standard.map(|worker| {
             let process = Process(worker.number.into());
             let mut session = ClientSession::new(context.clone(), process, worker.node);
@@ -134,7 +137,7 @@ impl Best {
     /// Returns true if another batch may change what `plan` derives from the measurement.
     fn is_provisional(&self, plan: &Plan, now: Duration) -> bool {
         let needs_longer_timeout =
-            |best: Measurement| plan.timeout_for(best.latency) > plan.clients.op_timeout;
+            |best: Measurement| Pace::of(plan).timeout_for(best.latency) > plan.clients.op_timeout;
         let is_slow = self.measurement.is_some_and(needs_longer_timeout);
         now < TIME_MIN || (is_slow && now < self.improved_at + IMPROVEMENT_TIME)
     }
@@ -151,14 +154,14 @@ pub(super) async fn measure(
     time_max: Duration,
 ) -> Result<Option<Measurement>, RunError> {
     // The user may have set the rate to protect the system, and one request shows the latency.
-    if !plan.measures(Measurable::Rate) {
+    if !Pace::of(plan).measures(Measurable::Rate) {
         return batch(workers, 1).await;
     }
 
     let start = Instant::now();
     let mut best = Best::default();
     while let Some(measurement) = batch(workers, BATCH_REQUESTS).await? {
-        if plan.paced_for(measurement).clients == plan.clients {
+        if Pace::of(plan).plan_for(measurement).clients == plan.clients {
             return Ok(Some(measurement));
         }
 
