@@ -8,6 +8,8 @@
 //! `finding/check.rs` declares the checks, and `checks/list.rs` says when each one runs. A check
 //! only adds findings, and sees none of another's. Only `checks/excuses.rs` says which failures do
 //! not count. `checks/starvation.rs` is a small example of a check.
+//!
+//! A verdict groups the findings into categories called *axes*, such as consistency and progress.
 
 mod assertions;
 mod baseline;
@@ -98,8 +100,10 @@ pub(crate) fn verdict(run: &str, input: &Input<'_>) -> Result<Verdict, Failure> 
     let plan = &input.evidence.plan;
     let record = &input.evidence.record;
 
+    // A ruling is a failure with its excuse. Running an axis adds one for each of its violations.
     let mut rulings = survey.rulings.clone();
     let mut axis = |axis| findings(axis, &survey, &mut rulings).map(AxisVerdict::of);
+    // A verdict omits the assertions and the trace if the target gave nothing to check.
     let optional = |axis: AxisVerdict| (!axis.findings.is_empty()).then_some(axis);
     let recovered_after = if survey.capabilities.has_history {
         survey.recovery.all_after()
@@ -164,11 +168,10 @@ pub(crate) fn verdict(run: &str, input: &Input<'_>) -> Result<Verdict, Failure> 
     Ok(verdict)
 }
 
-/// Groups the anomalies of `verdict`. If `workload` is `None`, the writes of a mix are not
-/// distinguished by component.
+/// Groups the anomalies of `verdict` by workload and kind, for reports.
 ///
-/// # Errors
-/// If the history cannot be read.
+/// `workload` tells to which part of a mixed workload each write belongs. If it is `None`, all
+/// writes count as one part.
 pub(crate) fn groups<E, I: Iterator<Item = Result<Event, E>>>(
     verdict: &Verdict,
     evidence: &Evidence,

@@ -1,4 +1,7 @@
 //! The checks on evidence from inside the nodes: log patterns, SDK assertions and state digests.
+//!
+//! SDK assertions are those that a target makes through the Antithesis SDK. One that is `must_hit`
+//! is meant to be reached during a run.
 
 use super::ruling::worst;
 use super::survey::Survey;
@@ -16,6 +19,8 @@ const ANOMALIES_MAX: usize = 100;
 /// Returns the finding, or `None` if the target gave nothing to check.
 pub(super) fn check(survey: &Survey<'_>) -> Option<Finding> {
     let evidence = survey.evidence;
+    // Collect the assertions that a run can violate: those that must always hold, and those that
+    // must never be reached. Assertions with the same message are one property.
     let mut properties = BTreeSet::new();
     for event in &evidence.events {
         if let NodeEventKind::Assertion(assertion) = &event.kind
@@ -29,13 +34,17 @@ pub(super) fn check(survey: &Survey<'_>) -> Option<Finding> {
         Symptom::Report(event) => Some((event, event.kind.anomaly()?)),
         _ => None,
     });
+    // A node may repeat an error many times, so keep only the first report of each error per node.
     let mut seen = BTreeSet::new();
     let mut violations = Vec::new();
     let mut excused = 0;
     for &((event, (kind, key)), ruling) in &reports {
         if ruling.validity() == Validity::Valid {
             excused += 1;
-        } else if seen.insert((Signature::of_event(event), event.node)) {
+            continue;
+        }
+        let is_first_report = seen.insert((Signature::of_event(event), event.node));
+        if is_first_report {
             violations.push((kind, key, event));
         }
     }

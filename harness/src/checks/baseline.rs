@@ -14,7 +14,7 @@ use ordeal_workloads::pairing::Operation;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// A part of the service that recovers from a fault as a whole.
+/// The destination of a request. Each route may need its own time to recover from a fault.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Route {
     node: Option<String>,
@@ -22,12 +22,16 @@ struct Route {
     key: Option<u64>,
 }
 
+/// The state of the count during one pass over a run's history.
 pub(super) struct BaselineObserver {
     disturbances: Disturbances,
     /// The timeout of each worker.
     timeouts: Vec<Duration>,
+    /// The step between the successive process ids of one worker, which takes a new id after each
+    /// indeterminate operation. A process id modulo this step is thus the worker's index.
     stride: u64,
     kinds: OperationKinds,
+    /// The time of the first acknowledged write, which ends the cluster's startup.
     first_write: Time,
     has_shards: bool,
     /// The time at which the latest acknowledged write was sent on each route.
@@ -52,7 +56,9 @@ impl BaselineObserver {
         }
     }
 
-    /// Counts `operation` if a worker sent it. The harness's own probes retry until they succeed.
+    /// Counts `operation` if a worker, one of the workload's clients, sent it. The probes with
+    /// which the harness waits for the cluster are ignored, because they are expected to fail for a
+    /// while.
     pub(super) fn record(&mut self, operation: &Operation) {
         let invocation = &operation.invocation;
         let worker = usize::try_from(invocation.process.0 % self.stride).unwrap_or(usize::MAX);
@@ -60,13 +66,16 @@ impl BaselineObserver {
         else {
             return;
         };
-        // The probes of the start may have ids that workers got later.
+        // The process id does not identify every probe, because those of the startup may have used
+        // ids that workers got later. So probes are also recognized by their time and by their
+        // reserved keys.
         let key = invocation.key.as_ref().and_then(serde_json::Value::as_u64);
         if invocation.time < self.first_write || key >= Some(PROBE_KEY.0) {
             return;
         }
 
-        // A fault affects a route until that has acknowledged a write again.
+        // A fault may affect a route beyond its heal, until the route acknowledges a write again.
+        // So look for disturbances since the route's last acknowledged write.
         let route = Route {
             node: invocation.node.clone(),
             key: key.filter(|_| self.has_shards),

@@ -7,7 +7,8 @@ use crate::finding::check::Check;
 use crate::finding::facts::{ClockDoubts, DeniedCalls};
 use ordeal_checker::finding::{Finding, Validity};
 
-/// Returns a finding that names the calls that the relay refused, if there are any.
+/// Returns a finding that names the socket calls that were refused although Linux allows them. That
+/// happens only in a run without namespaces, in which a relay stands in for the network.
 pub(super) fn denied_calls(survey: &Survey<'_>) -> Option<Finding> {
     let denials = survey.evidence.record.denials.clone();
     if denials.is_empty() {
@@ -27,12 +28,13 @@ pub(super) fn clock_faults(survey: &Survey<'_>) -> Option<Finding> {
         }
     }
 
-    // No other check reports a stall that has ended.
-    let has_open_stall = survey.rulings.iter().any(|ruling| {
+    // A stall that ended when the harness restarted nodes with a stepped clock appears in no other
+    // finding. Unless it is excused, this finding must thus keep the run from passing.
+    let has_unexcused_stall = survey.rulings.iter().any(|ruling| {
         matches!(ruling.symptom, Symptom::StallUntilRestart { .. })
             && ruling.validity() != Validity::Valid
     });
     let facts = ClockDoubts { doubts };
-    (has_open_stall || !facts.doubts.is_empty())
+    (has_unexcused_stall || !facts.doubts.is_empty())
         .then(|| Check::ClockFaults.finding(Validity::Unknown, &facts))
 }

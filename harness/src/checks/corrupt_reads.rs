@@ -1,4 +1,7 @@
-//! Finds the reads that returned a value that no client wrote. No lost write explains those.
+//! Finds the reads that returned a value that no client wrote.
+//!
+//! A target may be allowed to lose its latest writes in a failure. No loss explains such a read, so
+//! it remains a violation even then.
 
 use ordeal_checker::history::{Event, EventKind, Process};
 use ordeal_workloads::Kind;
@@ -17,11 +20,12 @@ const VERBATIM: [&str; 7] = [
     "long-fork",
 ];
 
+/// The state of the search during one pass over a history.
 #[derive(Default)]
 pub(super) struct CorruptReads {
-    /// Every integer in the arguments so far.
+    /// Every integer that any invocation so far has had in its arguments.
     sent: BTreeSet<i64>,
-    /// The processes whose pending operation is a read of one of those workloads.
+    /// The processes whose pending operation is a read of a [`VERBATIM`] workload.
     reading: BTreeSet<Process>,
     /// The `Event::index` of the completion of each corrupt read.
     pub(super) completions: BTreeSet<u64>,
@@ -35,16 +39,18 @@ impl CorruptReads {
             if VERBATIM.contains(&workload) && kind_of(&event.f, &event.value) == Kind::Read {
                 self.reading.insert(event.process);
             }
-        } else if self.reading.remove(&event.process)
-            && integers(&event.value)
-                .iter()
-                .any(|integer| !self.sent.contains(integer))
-        {
+            return;
+        }
+
+        let completes_read = self.reading.remove(&event.process);
+        let is_unsent = |integer: &i64| !self.sent.contains(integer);
+        if completes_read && integers(&event.value).iter().any(is_unsent) {
             self.completions.insert(event.index);
         }
     }
 }
 
+/// Returns the integers in `value`, including those in nested arrays.
 fn integers(value: &Value) -> Vec<i64> {
     match value {
         Value::Array(items) => items.iter().flat_map(integers).collect(),

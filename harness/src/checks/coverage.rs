@@ -1,5 +1,8 @@
 //! The coverage checks. A run is meaningful only if its planned faults were confirmed and clients
 //! completed operations during them.
+//!
+//! The checks count *rounds*, which are single attempts at a fault situation. `coverage/rule.rs`
+//! says when a round counts.
 
 mod activity;
 mod crash_points;
@@ -64,6 +67,8 @@ impl<'a> Coverage<'a> {
         let plan = &self.evidence.plan;
         let end = self.evidence.record.phases.healed.0;
         let workers = PlannedWorkers::of(plan);
+        // A worker's process ids differ by multiples of the stride, so the remainder is its index.
+        // The indexes beyond the workers belong to the harness.
         let worker = operation.invocation.process.0 % workers.process_stride();
         if worker < u64::from(plan.clients.worker_count()) {
             let request = TimedRequest::of(operation, end, &self.kinds);
@@ -93,7 +98,8 @@ impl<'a> Coverage<'a> {
     }
 }
 
-/// Combines the coverage findings. The summary omits measurements.
+/// Combines the coverage findings. Those that only measure messages or stability are appended
+/// afterward, so that they stay out of the summary.
 pub(super) fn merge(findings: Vec<Finding>) -> AxisVerdict {
     let is_measurement =
         |finding: &Finding| Check::Messages.produced(finding) || Check::Stability.produced(finding);
@@ -122,6 +128,7 @@ pub(super) fn faults(coverage: &Coverage<'_>) -> Finding {
     });
 
     let missing = Vec::from_iter(lacking(&series, Round::is_confirmed).map(|class| class.subject));
+    // A failed heal counts here even if it did not prevent the check of the recovery.
     let unhealed = evidence.record.unhealed().or_else(|| {
         let failed_heals = Unhealed::new(records, ActiveFaults::default());
         (!failed_heals.faults.is_empty()).then_some(failed_heals)
@@ -182,7 +189,8 @@ fn unconfirmed(record: &FaultReport) -> UnconfirmedFault {
     }
 }
 
-/// Returns an unknown finding if a fault's trigger never fired. A step does not wait for that.
+/// Returns an unknown finding if a fault was to start at a trigger, such as a certain disk write,
+/// and was never confirmed. A step does not wait for its trigger, so no missed step shows this.
 pub(super) fn triggers(evidence: &Evidence) -> Option<Finding> {
     let is_missed = |report: &&FaultReport| {
         report.planned.fault.trigger.is_some() && !report.effect.is_installed()
@@ -191,6 +199,8 @@ pub(super) fn triggers(evidence: &Evidence) -> Option<Finding> {
     Some(Check::Triggers.finding(Validity::Unknown, &facts))
 }
 
+/// Reports the outcome of the closing steps, the leader changes and restarts that precede the final
+/// reads. The finding is only informative.
 pub(super) fn closing(evidence: &Evidence) -> Option<Finding> {
     let closing = evidence.record.closing.as_ref()?;
     Some(Check::Closing.finding(Validity::Valid, closing))

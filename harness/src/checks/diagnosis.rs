@@ -6,6 +6,9 @@
 //!
 //! The kind identifies a finding across runs and builds, so it should depend on the bug, and not on
 //! the check that happened to notice it. A diagnosis never changes a result.
+//!
+//! A *proof* is a small set of operations that shows what is wrong with one result. The *witnesses*
+//! of an anomaly are the operations that its check has named.
 
 mod consequence;
 mod counter;
@@ -51,7 +54,7 @@ pub(crate) struct Diagnosis<'a> {
     pub(crate) writes: Vec<u64>,
     /// The invocations of the illegal result and of what it contradicts, if a proof names them.
     pub(crate) proved_by: Vec<u64>,
-    /// Whether the operations are also consistent with the loss of the write that was missed.
+    /// Whether a stale result could also mean that the write which it missed was lost for good.
     pub(crate) fits_rollback: bool,
 }
 
@@ -210,7 +213,8 @@ impl<'a> Diagnosis<'a> {
                 let writes = writes.filter(|invocation| subject.is_written_by(invocation));
                 self.writes = writes.map(|invocation| invocation.index).collect();
             }
-            // The checker names the strongest cycle that it could not rule out.
+            // If the checker has only proved that no serial order exists, the stored kind is just
+            // the strongest cycle that it could not rule out.
             _ if details::has_no_order(anomaly) => self.kind = AnomalyKind::NotSerializable,
             // A lost write is invoked before the operations that show its loss.
             kind if kind.is_loss() => self.writes.extend(anomaly.events.iter().min()),
@@ -224,6 +228,7 @@ impl<'a> Diagnosis<'a> {
         }
     }
 
+    /// Takes the kind from a proof about the operations on the anomaly's key, if there is a proof.
     fn refine_by_proof(&mut self, excerpt: &Excerpt) {
         let on_key = excerpt.on_key(self.anomaly);
         let find = |index: &u64| {
@@ -246,19 +251,22 @@ impl<'a> Diagnosis<'a> {
         match proof {
             Proof::AppliedTwice(write) => self.writes.push(write.invocation.index),
             Proof::Stale(missed) | Proof::HeldTwice(missed) => {
-                // The final reads of a counter show every loss.
+                // A counter's final reads show every lost addition, so a stale read of a counter
+                // cannot be the only sign of a loss.
                 let is_counter = on_key
                     .iter()
                     .any(|operation| operation.invocation.f == "add");
                 self.fits_rollback =
                     !is_counter && register::fits_rollback(observer, missed, on_key);
             }
-            // The write that it missed is only among the anomaly's own operations.
+            // This proof's two operations omit the write that the swap missed. Without them, later
+            // steps use the anomaly's own operations, which include that write.
             Proof::StaleSwap { .. } => self.proved_by.clear(),
             Proof::Unwritten | Proof::FailedWrite(_) | Proof::FutureWrite(_) => {}
         }
     }
 
+    /// Takes the kind of a wrong sum from the writes whose loss or repetition would account for it.
     fn refine_by_suspects(&mut self, excerpt: &Excerpt) {
         let Some(kind) = wrong_sum::kind(self.anomaly) else {
             return;

@@ -1,4 +1,7 @@
 //! The outages that episodes found, and the episode to which a violation belongs.
+//!
+//! An episode is a part of a run that repeats one fault situation, its *theme*. An outage is a long
+//! time without an answered write, under faults that left enough nodes to serve.
 
 use super::ruling::worst;
 use super::survey::Survey;
@@ -24,7 +27,8 @@ pub(super) fn outages(survey: &Survey<'_>) -> Option<Finding> {
     });
     let validity = worst(&found);
     found.retain(|(_, ruling)| ruling.validity() == validity);
-    // The verdict's excuses name those that have broken no promise in the end.
+    // If the target promises availability and every outage is excused, no finding is needed: the
+    // verdict's list of excuses already names those outages.
     if validity == Validity::Valid && is_promised {
         return None;
     }
@@ -59,7 +63,9 @@ pub(super) fn outages(survey: &Survey<'_>) -> Option<Finding> {
 }
 
 /// Returns the episode in which the first group of anomalies came about, if there is a violation.
-/// That is the episode of its first proven cause, or else of its first incident.
+///
+/// The group is dated by the fault that is proven to have caused it, or else by its first incident.
+/// Without either, the start of a stall is used, and as a last resort the end of the last episode.
 pub(super) fn culprit(verdict: &Verdict, evidence: &Evidence) -> Option<EpisodeRef> {
     let episodes = &evidence.record.episodes;
     let end_ns = episodes.last()?.end_ns;
@@ -69,10 +75,11 @@ pub(super) fn culprit(verdict: &Verdict, evidence: &Evidence) -> Option<EpisodeR
     let began = |group: &Group| {
         let cause = group.incidents().find_map(|it| it.cause.as_ref());
         let mut faults = evidence.record.faults.iter();
-        let cause = faults.find(|report| cause.is_some_and(|it| it.fault == report.planned.id));
+        let fault = faults.find(|report| cause.is_some_and(|it| it.fault == report.planned.id));
 
-        let began = cause.and_then(|report| report.window_ns);
-        (began.map(|(start, _)| start)).or(group.first.time.map(|time| time.0))
+        let fault_window = fault.and_then(|report| report.window_ns);
+        let fault_start = fault_window.map(|(start, _)| start);
+        fault_start.or(group.first.time.map(|time| time.0))
     };
     let time = verdict.groups.first().and_then(began);
     let time = time.or_else(|| stall_start_ns(evidence)).unwrap_or(end_ns);
@@ -86,8 +93,9 @@ pub(super) fn culprit(verdict: &Verdict, evidence: &Evidence) -> Option<EpisodeR
     })
 }
 
-/// Returns the time at which the first node that missed the recovery last fell silent. Its peers
-/// may have served its clients for many more episodes.
+/// Returns the earliest time at which a node that missed the recovery stopped answering status
+/// polls for good. That can be many episodes before the end, because its peers may have kept
+/// serving.
 fn stall_start_ns(evidence: &Evidence) -> Option<u64> {
     let fell_silent = |node: &Node| {
         let name = node.to_string();

@@ -4,6 +4,9 @@
 //! violation. The verdict applies this table, and so do the decisions during a run to stop early
 //! and to restart a node. A test writes the table into `docs/excuses.md`, and another requires for
 //! each row a run that needs it and a similar run that it does not excuse.
+//!
+//! Each row names a predicate further down, which returns the [`Ground`] on which the row applies,
+//! or `None`. An `Excused` failure leaves the run valid, and an `Undecided` one makes it unknown.
 
 use super::symptom::{Silence, Symptom};
 use crate::evidence::{Evidence, NodeDeath, Transition};
@@ -43,6 +46,8 @@ pub(crate) struct Excuse {
     applies: fn(Symptom<'_>, Circumstances<'_>) -> Option<Ground>,
 }
 
+/// The rows, in order of precedence. Their `manual` texts are the cells of a table in the manual,
+/// and so may refer to adjacent rows. The doc comment of each predicate states its rule in full.
 pub(crate) const EXCUSES: &[Excuse] = &[
     Excuse {
         name: "membership_change",
@@ -78,6 +83,7 @@ pub(crate) const EXCUSES: &[Excuse] = &[
         applies: disk_fault,
     },
     Excuse {
+        // "The same" stands for the failures that `disk_fault` lists.
         name: "memory_limit",
         effect: Excused,
         manual: [
@@ -111,6 +117,7 @@ pub(crate) const EXCUSES: &[Excuse] = &[
         applies: stall_after_backward_step,
     },
     Excuse {
+        // Covers the stalls that began too long after the heal for `stall_after_backward_step`.
         name: "late_stall_after_backward_step",
         effect: Undecided,
         manual: [
@@ -144,6 +151,8 @@ pub(crate) const EXCUSES: &[Excuse] = &[
         applies: destroyed_data,
     },
     Excuse {
+        // Covers the violations after a loss of data that `destroyed_data` cannot excuse for
+        // certain.
         name: "untraced_damage",
         effect: Undecided,
         manual: [
@@ -188,6 +197,7 @@ pub(crate) const EXCUSES: &[Excuse] = &[
         applies: starved_machine,
     },
     Excuse {
+        // "In the same way" means as for `starved_machine`.
         name: "starved_convergence",
         effect: Undecided,
         manual: [
@@ -233,6 +243,7 @@ pub(crate) const EXCUSES: &[Excuse] = &[
         applies: abort_after_backward_step,
     },
     Excuse {
+        // "The two rows above" are `untranslated_clock` and `abort_after_backward_step`.
         name: "after_undecided_crash",
         effect: Undecided,
         manual: [
@@ -258,7 +269,7 @@ pub(crate) const EXCUSES: &[Excuse] = &[
 #[derive(Clone, Copy)]
 pub(crate) struct Circumstances<'a> {
     faults: &'a [FaultReport],
-    /// Everything else, once the run has ended.
+    /// The whole evidence, or `None` during the run. Rows that need it do not apply until then.
     evidence: Option<&'a Evidence>,
 }
 
@@ -298,13 +309,19 @@ impl<'a> Circumstances<'a> {
 /// The fact that makes an excuse apply.
 #[derive(Clone, Debug)]
 pub(super) enum Ground {
-    /// The excuse's name says it all.
+    /// The excuse needs no fact beyond its name.
     Plain,
+    /// This fault explains the failure.
     Fault(FaultRef),
+    /// A clock fault may explain the failure.
     Clock(ClockDoubt),
+    /// The machine was too busy.
     Overload(Overload),
+    /// A membership fault may have changed which nodes belong to the cluster.
     Members(MemberDoubt),
+    /// The wait for a recovery ended before its time limit.
     CutShort {
+        /// True if an outage ended the wait, and false if `--limit` did.
         after_outage: bool,
     },
 }
@@ -318,6 +335,8 @@ pub(crate) fn crashes(evidence: &Evidence) -> Vec<&NodeDeath> {
 
 // Exits that belong to the system's operation.
 
+/// Applies to the orderly exit of a node that was leaving or joining the cluster. A node that was
+/// `Kept`, because its requested removal did not happen, may only exit with code 0.
 fn membership_change(symptom: Symptom<'_>, _: Circumstances<'_>) -> Option<Ground> {
     let Symptom::Exit(exit) = symptom else {
         return None;
@@ -331,6 +350,7 @@ fn membership_change(symptom: Symptom<'_>, _: Circumstances<'_>) -> Option<Groun
     (is_expected && exit.death.panic.is_none()).then_some(Ground::Plain)
 }
 
+/// Applies to a process that ended itself after it had asked in its log to be restarted.
 fn requested_restart(symptom: Symptom<'_>, _: Circumstances<'_>) -> Option<Ground> {
     let Symptom::Exit(exit) = symptom else {
         return None;
@@ -340,24 +360,28 @@ fn requested_restart(symptom: Symptom<'_>, _: Circumstances<'_>) -> Option<Groun
 
 // Faults that make a correct node give up.
 
+/// Applies to a node that gave up after a disk error or after damage to its files.
 fn disk_fault(symptom: Symptom<'_>, circumstances: Circumstances<'_>) -> Option<Ground> {
-    fault_met(
+    explaining_fault(
         &[FaultKind::Disk, FaultKind::Damage],
         symptom,
         circumstances,
     )
 }
 
+/// Applies to a node that gave up under a memory limit.
 fn memory_limit(symptom: Symptom<'_>, circumstances: Circumstances<'_>) -> Option<Ground> {
-    fault_met(&[FaultKind::Memory], symptom, circumstances)
+    explaining_fault(&[FaultKind::Memory], symptom, circumstances)
 }
 
+/// Applies to a node that failed under a custom fault which the target declares to stop nodes.
 fn declared_fault(symptom: Symptom<'_>, circumstances: Circumstances<'_>) -> Option<Ground> {
-    fault_met(&[FaultKind::Custom], symptom, circumstances)
+    explaining_fault(&[FaultKind::Custom], symptom, circumstances)
 }
 
-/// Returns a recent fault of these `classes` that the node has met, and that can cause `symptom`.
-fn fault_met(
+/// Returns a fault of these `classes` that affected the failed node shortly before `symptom`, and
+/// that can cause such a failure.
+fn explaining_fault(
     classes: &[FaultKind],
     symptom: Symptom<'_>,
     circumstances: Circumstances<'_>,
@@ -365,15 +389,19 @@ fn fault_met(
     let Time(time) = symptom.time()?;
     let is_recent = |fault: &FaultReport| {
         fault.window_ns.is_some_and(|(from, to)| {
+            // `window_ns` starts once the fault is in place on all of its nodes. The first node can
+            // be affected earlier, from the time at which the injection began.
             let from = fault.began_ns.map_or(from, |began| began.min(from));
             // A fault that could not be healed stays active.
             from <= time && (!fault.healed || time <= later(to, AFTER_HEAL))
         })
     };
 
+    // `met_by` lists the node and pid of each process that the fault affected. An exit must be that
+    // of such a process. An error report is matched by its node alone.
     let explains = |fault: &FaultReport| {
         let spec = &fault.planned.fault;
-        match (symptom, giving_up(symptom)) {
+        match (symptom, node_that_reported_error(symptom)) {
             (Symptom::Exit(NodeDeath { death, .. }), _) => {
                 fault.met_by.contains(&(death.node, death.pid)) && can_cause(spec, death)
             }
@@ -396,7 +424,8 @@ pub(crate) fn can_cause(fault: &FaultSpec, exit: &UnexpectedExit) -> bool {
     match &fault.action {
         _ if !fault.may_stop_nodes() => false,
         ActionSpec::Custom(_) => true,
-        // Programs report a failed allocation in any words, and some do not check for one.
+        // With so little headroom, any exit is taken for a failed allocation: programs word that
+        // error in many ways, and those that do not check for it get a segmentation fault.
         ActionSpec::Memory(limit) if limit.room_mb <= TIGHT_HEADROOM_MB => {
             exit.is_self_terminated() || Ending::of(exit).is_segmentation_fault()
         }
@@ -410,9 +439,10 @@ fn has_given_up(exit: &UnexpectedExit) -> bool {
     exit.is_self_terminated() && !exit.reports_memory_error()
 }
 
-/// Returns the node of a report that a correct node makes when it gives up. A sanitizer's report,
-/// a failed SDK assertion and a diverged state are bugs under any fault.
-fn giving_up(symptom: Symptom<'_>) -> Option<Node> {
+/// Returns the node if `symptom` is an error in its log or a failed test command, both of which a
+/// correct node can cause when it gives up. In contrast, a sanitizer's report, a failed SDK
+/// assertion and a diverged state are bugs under any fault.
+fn node_that_reported_error(symptom: Symptom<'_>) -> Option<Node> {
     let Symptom::Report(event) = symptom else {
         return None;
     };
@@ -425,23 +455,29 @@ fn giving_up(symptom: Symptom<'_>) -> Option<Node> {
 
 // Guarantees that the target does not give.
 
+/// Applies to an outage of a target that does not promise to serve under faults.
 fn no_promise_of_availability(symptom: Symptom<'_>, _: Circumstances<'_>) -> Option<Ground> {
     matches!(symptom, Symptom::Outage { is_promised, .. } if !is_promised).then_some(Ground::Plain)
 }
 
-/// Following each member's votes takes all events, so the protocol checker supplies the fact that a
-/// violation depends on destroyed data (`checker/src/protocol/breach.rs`).
+/// Applies to a violated invariant that certainly results from data which a fault destroyed.
+///
+/// Deciding that takes all protocol events, so the protocol checker does it
+/// (`checker/src/protocol/breach.rs`), and this row only reads the answer.
 fn destroyed_data(symptom: Symptom<'_>, _: Circumstances<'_>) -> Option<Ground> {
     matches!(symptom, Symptom::ViolationAfterDamage { is_in_doubt } if !is_in_doubt)
         .then_some(Ground::Plain)
 }
 
+/// Applies to any other invariant that was violated after a fault had destroyed data. The events do
+/// not show whether the loss of that data is to blame.
 fn untraced_damage(symptom: Symptom<'_>, _: Circumstances<'_>) -> Option<Ground> {
     matches!(symptom, Symptom::ViolationAfterDamage { .. }).then_some(Ground::Plain)
 }
 
 // Waits that were too short.
 
+/// Applies to a missed recovery if the harness stopped waiting before the time limit had passed.
 fn recovery_cut_short(symptom: Symptom<'_>, circumstances: Circumstances<'_>) -> Option<Ground> {
     let record = &circumstances.evidence?.record;
     let after_outage = record.last_halt() == Some(Halt::Abandoned);
@@ -449,11 +485,14 @@ fn recovery_cut_short(symptom: Symptom<'_>, circumstances: Circumstances<'_>) ->
         .then_some(Ground::CutShort { after_outage })
 }
 
+/// Applies to a missed recovery if a membership fault may have removed the nodes that did not
+/// serve. It does not apply if one of those nodes is known to be a voter still.
 fn other_members(symptom: Symptom<'_>, circumstances: Circumstances<'_>) -> Option<Ground> {
     let record = &circumstances.evidence?.record;
     let members = record.member_doubt.as_ref()?;
     let has_failed_voter = match members {
         MemberDoubt::Changed { voters } => {
+            // `served` has the time at which each node, from n1 on, served the final probe.
             let mut probed = (1..).map(Node).zip(&record.served);
             probed.any(|(node, served)| served.is_none() && voters.contains(&node))
         }
@@ -463,10 +502,12 @@ fn other_members(symptom: Symptom<'_>, circumstances: Circumstances<'_>) -> Opti
         .then(|| Ground::Members(members.clone()))
 }
 
+/// Applies to a lack of service during which the machine gave the nodes too little CPU time.
 fn starved_machine(symptom: Symptom<'_>, circumstances: Circumstances<'_>) -> Option<Ground> {
     let Evidence { record, plan, .. } = circumstances.evidence?;
     let overload = match symptom {
-        // A write needs a majority, so much of the cluster had enough CPU time.
+        // Another node served a write quickly. That takes a majority, so most of the cluster had
+        // enough CPU time, and the load does not explain the node that never served.
         Symptom::NoRecovery { has_quick_peer, .. } if has_quick_peer => None,
         Symptom::NoRecovery { .. } | Symptom::StalledGroups { .. } => {
             record.starvation_in_recovery(plan.phases.recovery_bound.0)
@@ -482,6 +523,8 @@ fn starved_machine(symptom: Symptom<'_>, circumstances: Circumstances<'_>) -> Op
     overload.map(Ground::Overload)
 }
 
+/// Applies to a violation in the history if the replicas lacked the CPU time to agree before the
+/// final reads. A replica that merely lags then looks as if it had lost writes.
 fn starved_convergence(symptom: Symptom<'_>, circumstances: Circumstances<'_>) -> Option<Ground> {
     let Symptom::Violation(Axis::Consistency | Axis::Durability) = symptom else {
         return None;
@@ -490,6 +533,8 @@ fn starved_convergence(symptom: Symptom<'_>, circumstances: Circumstances<'_>) -
     record.starvation_in_convergence().map(Ground::Overload)
 }
 
+/// Applies to an `expect` step that failed on a busy machine. Load can delay an event, but it
+/// cannot explain the success of an operation that should have failed (`is_about_success`).
 fn overloaded_machine(symptom: Symptom<'_>, circumstances: Circumstances<'_>) -> Option<Ground> {
     let Symptom::FailedExpectation {
         step,
@@ -501,11 +546,11 @@ fn overloaded_machine(symptom: Symptom<'_>, circumstances: Circumstances<'_>) ->
 
     let Evidence { record, steps, .. } = circumstances.evidence?;
     let (load, phases) = (&record.machine_load, &record.phases);
-    let is_its_start = |event: &&StepEvent| {
+    let is_start_of_step = |event: &&StepEvent| {
         event.step == step.step && event.what == StepStatus::Begun && event.time_ns <= step.time_ns
     };
     let during_step = || {
-        let start = steps.iter().rfind(is_its_start)?;
+        let start = steps.iter().rfind(is_start_of_step)?;
         load.overload(Time(start.time_ns), Time(step.time_ns))
     };
 
@@ -514,7 +559,12 @@ fn overloaded_machine(symptom: Symptom<'_>, circumstances: Circumstances<'_>) ->
 }
 
 // Clock faults, where they differ from a real machine or delay a correct process.
+//
+// Healing a clock that was set ahead steps it backward. A process that waits for a wall-clock time
+// then oversleeps by the size of that step. The clock has "made up" for the step once it again
+// shows the time that it showed before the heal.
 
+/// Applies to a stall that oversleeping can explain, and that began soon after the backward step.
 fn stall_after_backward_step(
     symptom: Symptom<'_>,
     circumstances: Circumstances<'_>,
@@ -525,12 +575,15 @@ fn stall_after_backward_step(
     (since.0 <= later(heal, AFTER_BACKWARD_STEP)).then(|| Ground::Fault(fault.into()))
 }
 
+/// Applies to any other stall that oversleeping can explain. So long after the step, a real hang is
+/// just as likely.
 fn late_stall_after_backward_step(
     symptom: Symptom<'_>,
     circumstances: Circumstances<'_>,
 ) -> Option<Ground> {
     let (_, until) = possible_oversleep(symptom, circumstances)?;
     let doubt = last_backward_step(until, circumstances).and_then(|fault| {
+        // The finding names one node, so take the first whose clock was stepped back.
         let &(node, _) = fault.met_by.first()?;
         Some(clock_doubt(fault, node, ClockCause::BackwardStep))
     });
@@ -563,11 +616,15 @@ fn last_backward_step(time: Time, circumstances: Circumstances<'_>) -> Option<&F
     })
 }
 
+/// Applies if a process used an "untranslated" time interface, one that a clock fault cannot skew.
+/// That process saw both the skewed and the real time, which cannot happen on a real machine.
 fn untranslated_clock(symptom: Symptom<'_>, circumstances: Circumstances<'_>) -> Option<Ground> {
     let Time(time) = symptom.time()?;
+    // An exit must be that of the process which used the interface, and an error report must come
+    // from its node. Any process can be to blame for the other failures, such as an outage.
     let concerns = |node, pid| match symptom {
         Symptom::Exit(exit) => (exit.death.node, exit.death.pid) == (node, pid),
-        Symptom::Report(_) => giving_up(symptom) == Some(node),
+        Symptom::Report(_) => node_that_reported_error(symptom) == Some(node),
         _ => true,
     };
 
@@ -584,6 +641,8 @@ fn untranslated_clock(symptom: Symptom<'_>, circumstances: Circumstances<'_>) ->
     })
 }
 
+/// Applies to a process that ended itself after a backward step had prolonged its wait for a
+/// wall-clock time. A correct watchdog may take such a wait for a hang.
 fn abort_after_backward_step(
     symptom: Symptom<'_>,
     circumstances: Circumstances<'_>,
@@ -597,8 +656,9 @@ fn abort_after_backward_step(
         Symptom::Exit(NodeDeath { death, .. }) => {
             (death.node, death.pid) == (node, pid) && has_given_up(death)
         }
-        // It explains the message of an abort, but no error of a node that runs on.
-        _ => giving_up(symptom) == Some(node) && has_crashed(node),
+        // A process that aborts logs an error first, so the step explains that error too. It does
+        // not explain an error of a node that kept running.
+        _ => node_that_reported_error(symptom) == Some(node) && has_crashed(node),
     };
 
     circumstances.faults.iter().find_map(|fault| {
@@ -618,12 +678,14 @@ fn backward_step_reach(fault: &FaultReport) -> Option<u64> {
     Some(made_up.min(later(heal, AFTER_BACKWARD_STEP)))
 }
 
+/// Applies to a missed recovery if nodes crashed, and every one of those crashes is undecided.
 fn after_undecided_crash(symptom: Symptom<'_>, circumstances: Circumstances<'_>) -> Option<Ground> {
     if !symptom.is_missed_recovery() {
         return None;
     }
 
     let crashes = crashes(circumstances.evidence?);
+    // `crashes` omits the excused exits, so any row that applies to one has the effect `Undecided`.
     let is_undecided = |crash: &&NodeDeath| circumstances.has_excuse_for(Symptom::Exit(crash));
     (!crashes.is_empty() && crashes.iter().all(is_undecided)).then_some(Ground::Plain)
 }
@@ -635,6 +697,8 @@ fn clock_doubt(fault: &FaultReport, node: Node, cause: ClockCause) -> Ground {
 
 // The sandbox without namespaces.
 
+/// Applies to any violation in a run whose sandbox refused a socket call. The nodes may then have
+/// failed to find each other, and formed separate clusters.
 fn denied_calls(symptom: Symptom<'_>, circumstances: Circumstances<'_>) -> Option<Ground> {
     let has_denials = !circumstances.evidence?.record.denials.is_empty();
     (has_denials && matches!(symptom, Symptom::Violation(_))).then_some(Ground::Plain)

@@ -25,6 +25,7 @@ impl<'a> Exercised<'a> {
 
     pub(super) fn record(&mut self, operation: &Operation) {
         if operation.success().is_some() {
+            // A mix consists of several workloads, and `part` is the one that sent the operation.
             let part = self.workload.part_of(&operation.invocation);
             self.served
                 .insert(part.unwrap_or(self.evidence.plan.workload_name()));
@@ -37,12 +38,16 @@ impl<'a> Exercised<'a> {
         let faults = record.faults.iter();
         let confirmed = faults.filter(|fault| matches!(fault.effect, FaultEffect::Installed(_)));
         let confirmed: BTreeSet<_> = confirmed.map(|fault| fault.planned.fault.class()).collect();
+
+        // Custom faults and upgrades can be missed only if the target defines some.
         let model = plan.cluster.model();
         let classes = FaultKind::ALL.into_iter().filter(|class| match class {
             FaultKind::Custom => !model.custom.is_empty(),
             FaultKind::Upgrade => !model.upgrades.is_empty(),
             _ => true,
         });
+
+        // If the plan does not say which workloads the target supports, the run's record does.
         let declared = plan.cluster.declared_workloads();
         let declared = declared.unwrap_or(&record.declared_workloads);
         let workloads = declared.iter().filter(|name| !name.is_mix());

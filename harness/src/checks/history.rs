@@ -1,8 +1,8 @@
 //! Runs the workload's checks on the history, for the guarantees in the plan.
 //!
-//! A system with a loss window may roll back whatever it acknowledged close to a failure. If a
-//! check fails, it is repeated with those operations treated as indeterminate, and that result
-//! counts. A history that passes the first time needs no such allowance.
+//! A system may declare a *loss window*: a time around a failure in which it may roll back what it
+//! has acknowledged. The operations that succeeded in that time are *at risk*. If a check fails, it
+//! is repeated with those operations treated as indeterminate, and the second result counts.
 
 use super::History;
 use super::corrupt_reads::CorruptReads;
@@ -78,6 +78,7 @@ pub(crate) fn check_history(
         return Ok(WorkloadResults::default());
     }
 
+    // Runs `checks` on a view of the history, whose fields explain `at_risk` and `kept`.
     let run_checks = |checks: &[HistoryCheck], at_risk: &Intervals, kept: &BTreeSet<u64>| {
         check_all(checks, budget, evidence.history.len(), || {
             let mut view = HistoryView {
@@ -115,7 +116,8 @@ pub(crate) fn check_history(
     permitted.window_ms = window.as_millis();
     let repeated = run_checks(&failed_checks, &at_risk, &corrupt)?;
 
-    // The window has permitted the violations that the second results no longer have.
+    // Replace each failed result. The violations that have disappeared are those that the window
+    // permits, and are counted for the report.
     let failures = results.iter_mut().filter(|result| has_failed(result));
     for ((axis, old), new) in failures.zip(repeated) {
         let lost = |result: &CheckResult| result.finding.counts.lost.unwrap_or(0);
@@ -159,7 +161,7 @@ fn is_revocable(event: &Event) -> bool {
     event.kind == EventKind::Ok && event.phase.as_deref() != Some("final")
 }
 
-/// Returns the times that are within `window` of a moment at which writes can be lost.
+/// Returns the times that are within `window` nanoseconds of a moment at which writes can be lost.
 fn around_failures(evidence: &Evidence, window: u64) -> Intervals {
     let classes = &evidence.plan.checks.guarantees.loss_faults;
     let mut moments = Vec::new();
@@ -176,6 +178,7 @@ fn around_failures(evidence: &Evidence, window: u64) -> Intervals {
             (Some(active), FaultKind::CrashLoop | FaultKind::StartKill | FaultKind::Memory) => {
                 moments.push(active);
             }
+            // Any other fault can lose writes only when it starts and when it is healed.
             (Some((start, end)), _) => moments.extend([(start, start), (end, end)]),
         }
     }
@@ -226,11 +229,13 @@ impl HistoryView<'_> {
                 EventKind::Fail
             };
             // An indeterminate dequeue names the element that it may have removed.
+            // For a dequeue, null would mean that the queue was empty, so its value is kept.
             if !found_nothing(&event.f, &Value::Null) {
                 event.value = Value::Null;
             }
         }
 
+        // Give the process a new id for each time that it has ended so far.
         let process = event.process;
         let splits = self.splits.get(&process).copied().unwrap_or(0);
         event.process.0 = process.0.saturating_add(splits * SPLIT_STRIDE);

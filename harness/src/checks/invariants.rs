@@ -1,4 +1,8 @@
 //! Turns the result of checking protocol events into the finding of the `trace` axis.
+//!
+//! Protocol events are the steps, such as votes and commits, that nodes report so that Raft's
+//! invariants can be checked. A *gap* is a reason why the events cannot prove a run correct, such
+//! as a malformed line.
 
 use crate::finding::check::Check;
 use crate::finding::facts::{InvariantClass, TraceGap, TraceOutcome, TraceSummary, TraceViolation};
@@ -17,6 +21,7 @@ pub(crate) fn summarize(
     gap: Option<TraceGap>,
     time_of: impl Fn(&Place) -> Option<Time>,
 ) -> (TraceSummary, Vec<TraceViolation>) {
+    // An invariant was skipped if the nodes do not report a kind of event that it needs.
     let missing = |&invariant: &Invariant| (invariant, report.missing(invariant));
     let skipped = Invariant::ALL.iter().map(missing);
     let skipped = skipped.filter(|(_, needs)| !needs.is_empty()).collect();
@@ -29,6 +34,7 @@ pub(crate) fn summarize(
         }
     }
 
+    // A violation that `follows` from another one is a consequence, and is listed only by name.
     let (causes, consequences): (Vec<_>, Vec<_>) =
         (report.violations.into_iter()).partition(|violation| violation.follows.is_none());
     let mut consequences = Vec::from_iter(consequences.iter().map(|it| it.invariant));

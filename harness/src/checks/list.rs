@@ -1,5 +1,8 @@
 //! Says for every check to which axis it belongs, when it applies, and which function runs it.
 //! `docs/verdicts.md` explains the checks.
+//!
+//! An axis is one category of a verdict, such as durability. The functions here read the `Survey`,
+//! which holds the run's evidence and the facts collected from its history.
 
 use super::ruling::{Ruling, worst};
 use super::survey::Survey;
@@ -131,7 +134,8 @@ pub(super) fn findings(
         }
     }
 
-    // Invalid coverage is a defect of the run, not a failure of the target.
+    // An excuse can turn a violation into a milder result. Coverage is exempt, because invalid
+    // coverage is a defect of the run, not a failure of the target.
     for finding in &mut found {
         if axis != Coverage && finding.validity == Validity::Invalid {
             let ruling = Ruling::on(Symptom::Violation(axis), survey.evidence);
@@ -175,10 +179,12 @@ fn knows_operations(survey: &Survey<'_>) -> bool {
     has_history(survey) && survey.capabilities.has_built_in_operations
 }
 
+/// Returns true if the target may lose the writes that it acknowledged close to a failure.
 fn has_loss_window(survey: &Survey<'_>) -> bool {
     has_history(survey) && survey.evidence.plan.checks.guarantees.loss_window.is_some()
 }
 
+/// Returns true if a fault could not be healed.
 fn is_unhealed(survey: &Survey<'_>) -> bool {
     survey.recovery.unhealed.is_some()
 }
@@ -198,10 +204,12 @@ fn needs_only_polls(survey: &Survey<'_>) -> bool {
     !needs_probe(survey)
 }
 
+/// Returns true if the run consists of episodes, which repeat their faults in recorded rounds.
 fn records_rounds(survey: &Survey<'_>) -> bool {
     survey.evidence.plan.faults.pacing() == Pacing::Rounds
 }
 
+/// Returns true if the user wrote the steps, in a file or at a prompt, so that each one must run.
 fn needs_every_step(survey: &Survey<'_>) -> bool {
     survey.evidence.plan.faults.source() != FaultSource::Nemesis
 }
@@ -215,10 +223,12 @@ fn must_fail_over(survey: &Survey<'_>) -> bool {
         && plan.cluster.has_visible_failover()
 }
 
+/// Returns true if the run plays the default episodes, which must make the data nodes fail over.
 fn is_default_run(survey: &Survey<'_>) -> bool {
     survey.evidence.plan.faults.requires_data_failover()
 }
 
+/// Returns true if the plan asks for measurements of availability, messages or stability.
 fn is_measured(survey: &Survey<'_>) -> bool {
     survey.measurements.is_some()
 }

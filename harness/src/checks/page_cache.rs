@@ -1,5 +1,7 @@
 //! Reports a possible cause of missing writes or of a crash: data that a failed fsync left only in
 //! the page cache.
+//!
+//! Such data is readable but not on disk. A node that trusts it loses it at the next power loss.
 
 use crate::evidence::NodeDeath;
 use crate::failure::Failure;
@@ -36,6 +38,7 @@ pub(super) fn finding<'a, I: Iterator<Item = Result<Event, Failure>>>(
     let invalid = findings
         .into_iter()
         .filter(|finding| finding.validity == Validity::Invalid);
+    // The indexes of the invocations that may be, or may reveal, a missing write.
     let mut suspects = BTreeSet::<u64>::new();
     for anomaly in invalid.flat_map(|finding| &finding.anomalies) {
         if axis == Axis::Durability {
@@ -52,6 +55,8 @@ pub(super) fn finding<'a, I: Iterator<Item = Result<Event, Failure>>>(
     }
 
     let missing = missing_writes(axis, &suspects, history()?)?;
+    // A power loss can explain a write that was acknowledged between the failed fsync and the power
+    // loss, unless a read had already missed that write by then.
     let involved = candidates.into_iter().filter(|(_, at_risk)| {
         let is_involved = |write: &MissingWrite| {
             at_risk.contains(&write.acknowledged)
@@ -65,7 +70,8 @@ pub(super) fn finding<'a, I: Iterator<Item = Result<Event, Failure>>>(
 }
 
 /// Returns a finding if one of `crashes` closely followed a power loss that destroyed data on a
-/// node on which an fsync had failed. The finding is valid, because the crash has its own.
+/// node on which an fsync had failed. This finding only suggests a cause, and so is valid: another
+/// finding reports the crash itself.
 pub(super) fn crash_finding(
     crashes: &[&NodeDeath],
     faults: &[FaultReport],
@@ -139,6 +145,7 @@ fn missing_writes(
             continue;
         }
 
+        // For consistency, collect the writes of each register, to compare suspect reads with.
         let key = invocation.key.as_ref().and_then(serde_json::Value::as_u64);
         let writes = registers.entry(key).or_default();
         if invocation.f == "read" && is_suspect {
@@ -147,6 +154,7 @@ fn missing_writes(
 
         let written = match invocation.f.as_str() {
             "write" => invocation.value.as_i64(),
+            // The argument of a compare-and-set is `[expected, new]`.
             "cas" if completion.value == true => invocation.value[1].as_i64(),
             _ => None,
         };
@@ -167,6 +175,7 @@ fn reverted_write(read: &Operation, writes: &[RegisterWrite]) -> Option<MissingW
         .iter()
         .rfind(|write| write.acknowledged < read.invoked())?;
     let source = writes.iter().rfind(|write| result.value == write.value);
+    // The value is older if it is the initial nil, or if its write ended before `last` began.
     let is_older =
         result.value.is_null() || source.is_some_and(|source| source.acknowledged < last.invoked);
     is_older.then_some(MissingWrite {
@@ -190,6 +199,7 @@ fn cache_losses(records: &[FaultReport]) -> Vec<(CacheLoss, RangeInclusive<Time>
 
     let mut losses = Vec::new();
     for (from, failure) in started().filter(|(_, record)| is_fsync_error(record)) {
+        // `met_by` lists the node and pid of each process that got the fsync error.
         let nodes: BTreeSet<Node> = failure.met_by.iter().map(|(node, _)| *node).collect();
         for node in nodes {
             let power_losses = started().filter(|(at, record)| {

@@ -1,5 +1,8 @@
-//! The progress checks: every node must recover within the bound after the last heal, and no node
-//! may stall or exit unexpectedly.
+//! The progress checks: every node must recover within a time limit after the last heal, and no
+//! node may stall or exit unexpectedly.
+//!
+//! The failures have already been detected and looked up in the table of excuses. Each function
+//! here turns the resulting *rulings* on one kind of failure into a finding.
 
 use super::excuses::{Ground, crashes};
 use super::page_cache;
@@ -11,7 +14,7 @@ use crate::finding::check::Check;
 use crate::finding::facts::{Crashes, NodeCrash, ProbeCutShort, Stall, StalledGroups, Stalls};
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
 
-/// Checks that every node served the probe in time.
+/// Checks that every node served a write and a read in time after the last heal.
 pub(super) fn recovery(survey: &Survey<'_>) -> Finding {
     let mut rulings = survey.rulings.iter();
     let missed = rulings.find(|ruling| matches!(ruling.symptom, Symptom::NoRecovery { .. }));
@@ -27,7 +30,7 @@ pub(super) fn recovery(survey: &Survey<'_>) -> Finding {
     }
 }
 
-/// Returns a finding if some groups did not recover.
+/// Returns a finding if some replication groups did not recover.
 pub(super) fn groups(survey: &Survey<'_>) -> Option<Finding> {
     let mut rulings = survey.rulings.iter();
     let ruling = rulings.find(|ruling| matches!(ruling.symptom, Symptom::StalledGroups { .. }))?;
@@ -48,13 +51,17 @@ pub(super) fn groups(survey: &Survey<'_>) -> Option<Finding> {
     Some(finding)
 }
 
-/// Reports the stalls that are not excused. If they have different results, only the worst are.
+/// Reports the stalls that are not excused. If some are violations and others are undecided, only
+/// the violations are reported.
 pub(super) fn stalls(survey: &Survey<'_>) -> Option<Finding> {
     let mut found = survey.rulings_on(|symptom| match symptom {
         Symptom::Stall(silence) => Some(silence),
         _ => None,
     });
-    let validity = Some(worst(&found)).filter(|worst| *worst != Validity::Valid)?;
+    let validity = worst(&found);
+    if validity == Validity::Valid {
+        return None;
+    }
     found.retain(|(_, ruling)| ruling.validity() == validity);
 
     let stalls = Vec::from_iter(found.iter().map(|(silence, _)| Stall {

@@ -1,5 +1,9 @@
 //! The `recovery` check: after the last heal, every node must serve a write and a read.
 //!
+//! The *bound* is the time limit for that. The evidence comes from the workers, which run the
+//! workload, and from the *probe*: a write and a read that the harness retries on each node at the
+//! end of the run.
+//!
 //! ```text
 //!   last heal          bound expires      main phase ends
 //!   ──┼──────────────────────┼──────────────────────┼──────────────────
@@ -43,11 +47,12 @@ pub(crate) struct Recovery {
     pub(crate) nodes: Vec<NodeRecovery>,
     /// The time after the last heal within which every node must recover.
     pub(crate) bound: Duration,
-    /// The longest time that TCP's retransmission backoff outlasted a partition, if measured.
+    /// The longest time for which connections stayed idle after a partition was healed, because TCP
+    /// had backed off its retransmissions. It is `None` if that was not measured.
     pub(crate) backoff_ms: Option<u64>,
     /// The faults that were still active. If there are any, no node was probed.
     pub(crate) unhealed: Option<Unhealed>,
-    /// One entry per node, starting with n1.
+    /// What is known about each node's failure to serve, starting with n1.
     pub(crate) diagnoses: Vec<NodeDiagnosis>,
 }
 
@@ -58,12 +63,14 @@ pub(crate) struct NodeRecovery {
     pub(crate) requested_after: Option<Duration>,
     /// The time at which the node had served both a write and a read.
     pub(crate) served_after: Option<Duration>,
+    /// Whether the node served in time, late or not at all.
     pub(crate) promptness: Promptness,
 }
 
 /// Returns how long TCP's retransmission backoff outlasted a partition. It is measured only if the
 /// kernel does not bound the backoff.
 pub(crate) fn backoff_ms(record: &FaultReport) -> Option<u64> {
+    // These are the confirmations of faults that cut links, and so count dropped packets.
     match record.effect.proof() {
         Some(Confirmation::Cut(dropped) | Confirmation::AskedAlone { dropped, .. }) => {
             dropped.resumed_after_ms
@@ -108,26 +115,34 @@ impl<'a> RecoveryObserver<'a> {
         let probed_for =
             Duration::from_nanos(phases.recovered.0.saturating_sub(phases.last_heal.0));
         let nodes = (1..=record.served.len()).map(|number| format!("n{number}"));
+        let from_history = self.recovery.finish(&record.served).probed_for(probed_for);
         let mut recovery = Recovery {
             diagnoses: nodes.map(|node| self.diagnosis.diagnose(&node)).collect(),
             backoff_ms: record.faults.iter().filter_map(backoff_ms).max(),
             unhealed: record.unhealed(),
-            ..self.recovery.finish(&record.served).probed_for(probed_for)
+            ..from_history
         };
+
+        // If so many nodes crashed that the rest could not serve, the run ended without waiting for
+        // a recovery. The surviving nodes thus had no chance to serve, and must not be blamed.
         if record.has_died_out {
-            // The other nodes were not given the time to serve, because they could not have.
-            let crashes = crashes(self.evidence);
-            for (node, recovery) in (1..).map(Node).zip(&mut recovery.nodes) {
-                if crashes.iter().all(|exit| exit.death.node != node) {
-                    recovery.promptness = Promptness::Untested;
-                }
-            }
+            recovery.mark_survivors_untested(self.evidence);
         }
         recovery
     }
 }
 
 impl Recovery {
+    /// Marks the recovery of each node that did not crash as untested.
+    fn mark_survivors_untested(&mut self, evidence: &Evidence) {
+        let crashes = crashes(evidence);
+        for (node, recovery) in (1..).map(Node).zip(&mut self.nodes) {
+            if crashes.iter().all(|exit| exit.death.node != node) {
+                recovery.promptness = Promptness::Untested;
+            }
+        }
+    }
+
     /// Returns the time that the slowest node took to recover, or `None` if a node did not serve
     /// the final probe or recovery was not checked.
     pub(crate) fn all_after(&self) -> Option<Duration> {
@@ -155,7 +170,9 @@ impl Recovery {
             return None;
         }
 
-        // A node that is merely late was not singled out: a restarted process has more work to do.
+        // If one node did not serve the probe while another recovered quickly, a busy machine is no
+        // excuse. It can still excuse a late node, because a restarted process has more work to do
+        // than its peers.
         let has_unavailable_node = !self.nodes_with(Promptness::is_unavailable).is_empty();
         Some(Symptom::NoRecovery {
             since: last_heal,
@@ -163,8 +180,10 @@ impl Recovery {
         })
     }
 
-    /// Marks the unavailable nodes as exited if probing ended before the bound, `time` after the
-    /// last heal. Probing ends that early only if the processes of all those nodes have exited.
+    /// Takes into account that the probe ended `time` after the last heal.
+    ///
+    /// The probe gives up on a node before the bound only if its process has exited. So if `time`
+    /// is less than the bound, the nodes that did not serve are marked as exited.
     pub(crate) fn probed_for(mut self, time: Duration) -> Self {
         if time < self.bound {
             let unavailable = self
@@ -195,7 +214,7 @@ impl Recovery {
         self.finding(Validity::Valid, recovered, None)
     }
 
-    /// Returns the finding of a recovery whose symptom has this `ruling`.
+    /// Returns the finding of a missed recovery. `ruling` says which excuse applies to it, if any.
     pub(super) fn finding_of_failure(&self, ruling: &Ruling<'_>) -> Finding {
         let failed = self.nodes_with(Promptness::is_violation);
         let exited = self.nodes_with(|promptness| promptness == Promptness::Exited);

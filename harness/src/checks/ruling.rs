@@ -28,10 +28,12 @@ impl<'a> Ruling<'a> {
         }
     }
 
+    /// Returns the fact that makes the excuse apply, if there is an excuse.
     pub(super) fn ground(&self) -> Option<&Ground> {
         self.excuse.as_ref().map(|(_, ground)| ground)
     }
 
+    /// Returns the measurements of the machine's load, if that load is the excuse.
     pub(super) fn overload(&self) -> Option<Overload> {
         match self.ground()? {
             Ground::Overload(overload) => Some(*overload),

@@ -1,7 +1,8 @@
-//! Finds stalls: while no fault is active, a node must answer requests within the bound.
+//! Finds stalls: periods without faults in which a node answered no request for as long as the
+//! recovery bound, the time limit for serving again after a heal.
 //!
-//! The `recovery` check sees only the time from the last heal to the probe. A node can hang at any
-//! other time too, and a later kill can end that.
+//! The `recovery` check sees only the time after the last heal. A node can hang at any other time
+//! too, and a later kill can end that hang before the check would notice it.
 
 use super::disturbances::Disturbances;
 use super::symptom::{Silence, Symptom};
@@ -18,7 +19,8 @@ use std::collections::BTreeMap;
 pub(super) struct StallObserver<'a> {
     evidence: &'a Evidence,
     disturbances: Disturbances,
-    /// The current silence of each node that has ever answered, for all requests and for writes.
+    /// The current run of unanswered requests of each node that has ever answered. A node has two
+    /// entries: one for all requests (`false`), and one for writes only (`true`).
     current: BTreeMap<(Node, bool), Silence>,
     /// The silences that have lasted for the bound, by their node, kind and start.
     stalls: BTreeMap<(Node, bool, Time), Silence>,
@@ -46,7 +48,9 @@ impl<'a> StallObserver<'a> {
         let is_write = kinds.kind(&invocation.f, &invocation.value) == Kind::Write;
         let is_answered = operation.success().is_some() || is_declined(completion);
 
-        // Not every client marks a write that a working node refuses. The probe has its own check.
+        // Two kinds of failure are no evidence of a stall. A failed write may be the refusal of a
+        // working node, which not every client marks as such. And the requests that the harness
+        // sends to probe the final recovery are judged by the `recovery` check.
         let may_be_refusal =
             is_write && (kinds.is_custom() || Request::may_be_declined(&invocation.f));
         let is_probe = invocation.phase.as_deref() == Some("recovery");
@@ -54,6 +58,8 @@ impl<'a> StallObserver<'a> {
             return;
         }
 
+        // Every request affects the node's silence for all requests. A write also affects its
+        // silence for writes.
         let concerned: &[bool] = if is_write { &[false, true] } else { &[false] };
         for &is_of_writes in concerned {
             let request = Silence {
@@ -70,12 +76,15 @@ impl<'a> StallObserver<'a> {
         }
     }
 
+    /// Restarts the node's silence, with a length of zero, at the end of an `answered` request.
     fn end_silence(&mut self, answered: Silence) {
         let since = answered.until;
         let key = (answered.node, answered.is_of_writes);
         self.current.insert(key, Silence { since, ..answered });
     }
 
+    /// Adds an `unanswered` request to the node's silence, and records a stall if the silence has
+    /// become too long.
     fn extend_silence(&mut self, unanswered: Silence) {
         let Evidence { plan, record, .. } = self.evidence;
         let key = (unanswered.node, unanswered.is_of_writes);
@@ -89,7 +98,9 @@ impl<'a> StallObserver<'a> {
             return;
         }
 
-        // During a gap between requests, the node may have been able to answer.
+        // The silence starts over after a disturbance, such as a fault, which may have caused it.
+        // It also does after a long gap between requests, in which the node may have been able to
+        // answer.
         let gap_ns = unanswered.since.0.saturating_sub(silence.until.0);
         if gap_ns > nanos(plan.clients.op_timeout.0)
             || self.disturbances.overlap(silence.since, unanswered.until)
@@ -98,7 +109,9 @@ impl<'a> StallObserver<'a> {
         }
         silence.until = silence.until.max(unanswered.until);
 
-        // The first comparison only saves time.
+        // `worked` is the length of the silence without the time that a busy machine took from the
+        // nodes. It is slower to compute and never exceeds the real length, which is thus compared
+        // first.
         let bound = plan.phases.recovery_bound.0;
         if silence.until.0.saturating_sub(silence.since.0) >= nanos(bound)
             && record.machine_load.worked(silence.since, silence.until) >= bound
@@ -107,14 +120,14 @@ impl<'a> StallObserver<'a> {
         }
     }
 
-    /// Returns the stalls in the order of time. If the run `has_missed_recovery`, that failure
-    /// already includes those after the last heal.
+    /// Returns the stalls in the order of time. If the run `has_missed_recovery`, the stalls that
+    /// lasted beyond the last heal are omitted, because they are that same failure.
     pub(super) fn finish(self, has_missed_recovery: bool) -> Vec<Symptom<'static>> {
         let last_heal = self.evidence.record.phases.last_heal;
         let mut stalls = Vec::from_iter(self.stalls.values().copied());
         stalls.retain(|stall| !(has_missed_recovery && stall.until > last_heal));
 
-        // A node that answers nothing answers no writes either.
+        // A stall of all requests implies a stall of writes, so only the former is reported.
         let is_part_of = |part: &Silence, whole: &Silence| {
             let overlaps = part.since <= whole.until && whole.since <= part.until;
             part.is_of_writes && !whole.is_of_writes && part.node == whole.node && overlaps

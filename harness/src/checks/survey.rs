@@ -19,20 +19,23 @@ use crate::verdict::{NotExercised, OperationCounts};
 use ordeal_checker::history::{Event, EventKind};
 use ordeal_workloads::pairing::{Operation, Pairing};
 
-/// The argument of every check and precondition.
+/// The facts about a run that every check, and every precondition of a check, receives.
 pub(super) struct Survey<'a> {
     pub(super) input: &'a Input<'a>,
     pub(super) evidence: &'a Evidence,
     pub(super) capabilities: Capabilities,
     pub(super) outcomes: OutcomeCounts,
     pub(super) by_operation: Outcomes,
+    /// The results that their operations cannot have, such as a number for a compare-and-set.
     pub(super) unfit_results: UnfitResultObserver,
     pub(super) coverage: Coverage<'a>,
     pub(super) recovery: Recovery,
+    /// The operations that were sent while no fault was active, and how many of them failed.
     pub(super) baseline: Baseline,
-    /// Every failure except the violations that checks find, with its excuse.
+    /// Each failure, such as an exit or a stall, with the excuse that applies to it. The violations
+    /// that the checks find later are not included.
     pub(super) rulings: Vec<Ruling<'a>>,
-    /// The measurements, if the plan asks for any.
+    /// The measurements of availability, messages and stability, if the plan asks for any.
     pub(super) measurements: Option<Measurements<'a>>,
     pub(super) not_exercised: NotExercised,
 }
@@ -75,6 +78,7 @@ impl<'a> Survey<'a> {
                 }
             }
         }
+        // These operations were invoked, but the history has no completion for them.
         for pending in pairing.into_pending() {
             record(&pending);
         }
@@ -104,7 +108,8 @@ impl<'a> Survey<'a> {
         })
     }
 
-    /// Returns the rulings on the failures that `select` accepts, each with its result.
+    /// Returns the rulings on the failures for which `select` returns a value, each with that
+    /// value.
     pub(super) fn rulings_on<T>(
         &self,
         select: impl Fn(Symptom<'a>) -> Option<T>,

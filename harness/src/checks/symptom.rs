@@ -1,6 +1,9 @@
 //! The failures that a run can show, and their detection in its evidence.
 //!
 //! Detection makes no exceptions. `excuses.rs` decides which of these failures do not count.
+//!
+//! The *recovery bound* is the time within which a node must serve again. An *episode* is a part of
+//! a run that repeats one fault situation.
 
 use crate::evidence::{Evidence, NodeDeath, RunRecord};
 use crate::finding::axis::Axis;
@@ -24,18 +27,21 @@ pub(crate) enum Symptom<'a> {
         /// Whether one of them never served, while another node recovered quickly.
         has_quick_peer: bool,
     },
-    /// Groups did not work after the last heal.
+    /// Some replication groups had no leader, or a silent member, after the last heal.
     StalledGroups { since: Time },
     /// A node did not answer for the recovery bound, although no fault was active.
     Stall(Silence),
-    /// The cluster recovered only after the harness had restarted nodes.
+    /// The cluster recovered only after the harness had restarted the nodes whose clock the heal of
+    /// a clock fault had stepped back.
     StallUntilRestart { since: Time, until: Time },
     /// No write was answered, although enough nodes were running and connected.
     Outage {
         episode: &'a EpisodeRecord,
         outage: &'a Outage,
+        /// Whether the target promises to serve under such faults.
         is_promised: bool,
     },
+    /// An `expect` step of a scenario or an episode failed.
     FailedExpectation {
         step: &'a StepEvent,
         /// Whether an operation succeeded that should not have.
@@ -54,7 +60,7 @@ pub(crate) enum Symptom<'a> {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Silence {
     pub(crate) node: Node,
-    /// Whether it only concerns writes.
+    /// Whether only writes are considered, so that the node may have answered reads.
     pub(crate) is_of_writes: bool,
     pub(crate) since: Time,
     pub(crate) until: Time,
@@ -80,7 +86,7 @@ impl Symptom<'_> {
         )
     }
 
-    /// Returns the time at which it began, if it has one.
+    /// Returns the time at which the failure began, if that is known.
     pub(super) fn time(self) -> Option<Time> {
         match self {
             Symptom::Exit(exit) => Some(exit.time),
@@ -154,10 +160,14 @@ pub(super) fn detect(evidence: &Evidence) -> Vec<Symptom<'_>> {
 
 /// Returns the violations of invariants that destroyed data may explain.
 fn violations_after_damage(record: &RunRecord) -> impl Iterator<Item = Symptom<'_>> {
+    // The trace finding lists those that the damage explains under `excused`, and those that it may
+    // explain under `in_doubt`.
     let count = |key| {
         let invariants = record.trace.as_ref()?.details[key].as_array()?;
         Some(invariants.len())
     };
+    // A "void audit" is a violation that the target's own auditor found under a plan that can
+    // destroy data.
     let explained = count("excused").unwrap_or(0) + usize::from(record.has_void_audit);
     let doubtful = count("in_doubt").unwrap_or(0);
 
@@ -174,8 +184,10 @@ pub(crate) fn outage(episode: &EpisodeRecord, is_promised: bool) -> Option<Sympt
     })
 }
 
-/// Returns the step of `event`. An event has it in the stored form, except in old runs. Its number
-/// identifies the step only if no generated round came before.
+/// Returns the step that `event` is about, by parsing the event's text.
+///
+/// The text of an old run does not parse, so the step is then looked up in the plan by its number.
+/// That is only a fallback, because steps that were generated during the run shift the numbers.
 pub(super) fn planned_step(event: &StepEvent, evidence: &Evidence) -> Option<Step> {
     let by_number = || {
         let mut steps = evidence.plan.faults.all_steps();

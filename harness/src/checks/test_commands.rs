@@ -1,6 +1,10 @@
 //! The checks of a run that has no history, because it has test commands or no workload.
+//!
+//! Test commands are programs that the target supplies, as for Antithesis. They replace ordeal's
+//! clients, generate the load, and report a failure through their exit code.
 
 use super::survey::Survey;
+use crate::evidence::Evidence;
 use crate::finding::check::Check;
 use crate::finding::facts::{
     CommandCounts, CommandCoverage, CommandOutcome, NodeEvent, NodeEventKind, WithoutHistory,
@@ -18,7 +22,8 @@ pub(super) fn no_history(survey: &Survey<'_>) -> Finding {
     Check::NoHistory.finding(Validity::Valid, &reason)
 }
 
-/// Returns a valid finding if every group worked after the last heal. Otherwise `groups` fails.
+/// Returns a valid finding if every replication group worked after the last heal. Otherwise the
+/// `groups` check reports the failure.
 pub(super) fn nodes_up(survey: &Survey<'_>) -> Option<Finding> {
     let has_recovered = survey.evidence.record.stalled_groups.is_empty();
     has_recovered.then(|| Check::NodesUp.finding(Validity::Valid, &WithoutHistory::NodesUp))
@@ -30,14 +35,7 @@ pub(super) fn nodes_up(survey: &Survey<'_>) -> Option<Finding> {
 /// Drivers are the commands that generate load. If there are none, `anytime_` commands count as
 /// drivers.
 pub(super) fn coverage(&Survey { evidence, .. }: &Survey<'_>) -> Finding {
-    let faults = evidence.record.faults.iter();
-    let faults = faults.filter(|report| {
-        report.effect.is_installed() && !report.planned.fault.is_background_latency()
-    });
-    let first_fault = faults
-        .filter_map(|report| Some(report.window_ns?.0))
-        .min()
-        .unwrap_or(0);
+    let first_fault = first_fault_start_ns(evidence);
     let events = evidence
         .events
         .iter()
@@ -52,7 +50,9 @@ pub(super) fn coverage(&Survey { evidence, .. }: &Survey<'_>) -> Finding {
         });
     let has_drivers = events.clone().any(|(_, _, kind, _)| kind.is_driver());
     let mut commands: BTreeMap<String, CommandCounts> = BTreeMap::new();
+    // Whether a driver has succeeded since the first fault began.
     let mut has_driven = false;
+    // The first command that was killed, other than by a fault.
     let mut unfinished = None;
     for (time, name, kind, outcome) in events {
         let counts = commands.entry(name.clone()).or_default();
@@ -72,11 +72,13 @@ pub(super) fn coverage(&Survey { evidence, .. }: &Survey<'_>) -> Finding {
             }
         }
     }
+
     let validity = if has_driven && unfinished.is_none() {
         Validity::Valid
     } else {
         Validity::Unknown
     };
+    // An SDK assertion that is not `hit` was only declared, and never evaluated.
     let is_evaluated = |event: &&NodeEvent| match &event.kind {
         NodeEventKind::Assertion(assertion) => assertion.hit,
         _ => false,
@@ -88,4 +90,15 @@ pub(super) fn coverage(&Survey { evidence, .. }: &Survey<'_>) -> Finding {
         unfinished,
     };
     Check::TestCommands.finding(validity, &facts)
+}
+
+/// Returns the start of the first confirmed fault, or 0 if there is none. Latency that only
+/// simulates the distance between nodes does not count as a fault.
+fn first_fault_start_ns(evidence: &Evidence) -> u64 {
+    let faults = evidence.record.faults.iter();
+    let confirmed = faults.filter(|report| {
+        report.effect.is_installed() && !report.planned.fault.is_background_latency()
+    });
+    let starts = confirmed.filter_map(|report| Some(report.window_ns?.0));
+    starts.min().unwrap_or(0)
 }

@@ -1,7 +1,9 @@
-//! Detects faults that remain after healing because a fault backend failed.
+//! Detects what the faults have left behind after the last heal, so that it is not blamed on the
+//! target.
 //!
-//! The history of such a run is still checked. Recovery is not, because the remaining fault would
-//! be blamed on the target.
+//! - A fault may still be active because the harness failed to remove it. The history of such a run
+//!   is still checked, but its recovery is not.
+//! - A membership fault may have changed the set of voters. A removed node need not serve.
 
 use crate::finding::facts::{ActiveFaults, MemberDoubt};
 use ordeal_nemesis::Node;
@@ -25,11 +27,11 @@ fn target_can_block_heal(record: &FaultReport) -> bool {
     )
 }
 
-/// Returns the reason to suspect that a membership fault left a cluster of `nodes` nodes with other
-/// members. `statuses` returns the status of each node that responds.
+/// Returns the reason to suspect that membership faults have left the cluster with other voters
+/// than its original `nodes`, or `None` if there is no such reason.
 ///
-/// Without a leader, the members count as original if all of them agree, so that a cluster that
-/// cannot elect is still reported.
+/// `statuses` returns the status of each node that responds. It is called only if a membership
+/// fault took effect or still may.
 pub(crate) fn member_doubt(
     records: &[FaultReport],
     nodes: &[Node],
@@ -37,18 +39,26 @@ pub(crate) fn member_doubt(
 ) -> Option<MemberDoubt> {
     let is_change = |record: &&FaultReport| record.planned.fault.class() == FaultKind::Membership;
     let mut changes = records.iter().filter(is_change);
-    // A change that was committed and undone supersedes the earlier ones.
-    let last =
+    // Only the last change that took effect, or still may, matters. If it was committed and then
+    // undone, it has superseded the earlier ones.
+    let last_change =
         changes.rfind(|record| record.effect.is_installed() || may_change_members(record))?;
+
     let statuses = statuses();
     let original: BTreeSet<Node> = nodes.iter().copied().collect();
+
+    // If there is a leader, the voters are those that the newest leader reports.
     let leaders = statuses.iter().filter(|status| status.leads);
     if let Some(leader) = leaders.max_by_key(|status| status.term) {
         let voters = leader.voters.iter().copied().collect();
         return (leader.voters != original).then_some(MemberDoubt::Changed { voters });
     }
+
+    // Without a leader, the voters are in doubt if the last change may have taken effect after its
+    // heal. If all nodes report the original voters, however, there is no doubt, and the cluster's
+    // failure to elect a leader is reported as its own.
     let agreeing = statuses.iter().filter(|status| status.voters == original);
-    (may_change_members(last) && agreeing.count() < original.len())
+    (may_change_members(last_change) && agreeing.count() < original.len())
         .then_some(MemberDoubt::Unreadable)
 }
 

@@ -1,4 +1,7 @@
 //! Adds the operations, nodes and active faults to the anomalies of a run.
+//!
+//! A check refers to operations only by their indexes in the history. With these details, a verdict
+//! can be read without the history.
 
 use crate::failure::Failure;
 use crate::finding::details;
@@ -98,6 +101,7 @@ pub(super) fn attach_faults(finding: &mut Finding, faults: &[FaultReport]) {
         .iter_mut()
         .filter(|anomaly| anomaly.faults.is_empty())
     {
+        // Collect the times that the anomaly covers. A fault counts if it overlaps any of them.
         let operations = anomaly.operations.iter();
         let intervals = operations.map(|operation| {
             (

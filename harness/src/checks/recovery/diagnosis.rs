@@ -1,5 +1,7 @@
 //! Collects evidence about a node that did not recover: its last failed operation, its replication
 //! lag and its log.
+//!
+//! The *probe* is a write and a read that the harness sends to each node after the last heal.
 
 use crate::evidence::{NodeStatus, RunRecord};
 use crate::finding::facts::{
@@ -25,21 +27,27 @@ impl<'a> Diagnosis<'a> {
         }
     }
 
-    /// Records `operation` if it failed during its node's outage. That begins at the last heal. It
-    /// ends with the probe or, for a node that passed the probe, once the node `has_served`.
+    /// Keeps `operation` if it is the latest failure of its node between the last heal and the end
+    /// of the probe. `has_served` says whether the node has served a write and a read since that
+    /// heal.
     pub(crate) fn record(&mut self, operation: &Operation, has_served: bool) {
         let invocation = &operation.invocation;
         let phases = &self.record.phases;
-        if (phases.last_heal..phases.recovered).contains(&invocation.time)
-            && !operation.is_final()
-            && operation.success().is_none()
-            && let (Some(node), Some(completion)) = (&invocation.node, &operation.completion)
-            && !(has_served && self.has_passed_probe(node))
-            && self
-                .failures
-                .get(node)
-                .is_none_or(|last| last.time <= completion.time)
-        {
+        let is_during_recovery = (phases.last_heal..phases.recovered).contains(&invocation.time)
+            && !operation.is_final();
+        if !is_during_recovery || operation.success().is_some() {
+            return;
+        }
+        let (Some(node), Some(completion)) = (&invocation.node, &operation.completion) else {
+            return;
+        };
+        // A failure after the node has recovered for good does not explain why it was late.
+        if has_served && self.has_passed_probe(node) {
+            return;
+        }
+
+        let previous = self.failures.get(node);
+        if previous.is_none_or(|last| last.time <= completion.time) {
             self.failures.insert(node.clone(), completion.clone());
         }
     }

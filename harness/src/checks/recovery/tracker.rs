@@ -1,4 +1,8 @@
 //! Determines from the history when each node served requests again after the last heal.
+//!
+//! The *bound* is the time limit for a recovery, and the *deadline* is the time at which it
+//! expires. The *probe* is a write and a read that the harness sends to each node at the end of the
+//! run. A request is *declined* if a working node refuses it, such as a transfer without funds.
 
 use super::{NodeRecovery, Recovery};
 use crate::custom::OperationKinds;
@@ -70,6 +74,8 @@ impl ServiceTimes {
 
         let is_prompt = |at: Time| at <= deadline || at.0.saturating_sub(invoked.0) < nanos(grace);
         match served {
+            // A request that was sent after the deadline does not show whether the node was in
+            // time.
             _ if invoked > deadline => {}
             Some(at) if is_prompt(at) => self.in_time = true,
             _ => self.unserved = true,
@@ -129,6 +135,8 @@ impl<'a> RecoveryTracker<'a> {
         let f = invoked.f.as_str();
         let invoked_kind = self.operations.kind(&invoked.f, &invoked.value);
         let declined = operation.completion.as_ref().is_some_and(is_declined);
+        // A built-in workload knows which operations a working node may refuse. For a custom
+        // workload, only the client's mark on the completion tells.
         let may_be_declined = if self.operations.is_custom() {
             declined
         } else {
@@ -168,9 +176,11 @@ impl<'a> RecoveryTracker<'a> {
     /// probe.
     pub(crate) fn finish(self, probed: &[Option<Time>]) -> Recovery {
         let nodes = (1..).zip(probed).map(|(number, probed)| {
-            let times = self.service_times.get(&format!("n{number}")).copied();
-            let times = times.unwrap_or_default().map(|mut times| {
+            let recorded = self.service_times.get(&format!("n{number}")).copied();
+            let times = recorded.unwrap_or_default().map(|mut times| {
+                // If the client marks declined requests, a failure without that mark is real.
                 times.unserved |= times.unmarked_failure && self.marks_declined;
+                // A node that declined a request within the bound was working, so it is not late.
                 times.unserved &= !times.declined;
                 times
             });
@@ -184,6 +194,8 @@ impl<'a> RecoveryTracker<'a> {
     }
 }
 
+/// Judges one node. `probed` is the time at which it served the probe, if it did, and `times`
+/// describes its writes and its reads.
 fn node_recovery(
     healed: Time,
     probed: Option<Time>,
@@ -200,10 +212,12 @@ fn node_recovery(
     let promptness = match (probed, served_both) {
         (None, Some(_)) => Promptness::Relapsed,
         (None, None) => Promptness::Never,
-        // `at` can even precede the time of the last heal, which includes TCP's backoff.
+        // The node served the probe itself by the deadline. `at` can even precede `healed`, because
+        // the last heal is dated to the end of TCP's retransmission backoff.
         (Some(at), _) if at <= deadline => Promptness::InTime,
         _ if times.iter().all(|kind| kind.in_time) => Promptness::InTime,
         _ if times.iter().any(|kind| kind.unserved && !kind.in_time) => Promptness::Late,
+        // The node served the probe, and no request within the bound shows that it was late.
         _ => Promptness::Untested,
     };
     NodeRecovery {
