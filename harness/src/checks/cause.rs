@@ -4,6 +4,10 @@
 //!   anomalies ──by object──▶ Damage ──its window──▶ candidates ──evidence──▶ Incident ──▶ Group
 //! ```
 //!
+//! `Damage` holds the anomalies of one object, such as a key. Its *window* is the time in which the
+//! object must have gone wrong, and the *candidates* are the faults in effect during that time. An
+//! *incident* is the form in which a verdict stores all that.
+//!
 //! An incident states only what the history and the faults' records prove. It names a cause if
 //! evidence ties exactly one fault to it, and otherwise leaves the question to `ordeal shrink`.
 //! Nothing here changes a result.
@@ -46,7 +50,8 @@ pub(crate) struct Course<'a> {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Rank {
     validity: Reverse<Validity>,
-    /// False only for a violated invariant that precedes every anomaly that a client saw.
+    /// False only for a violated protocol invariant that precedes every anomaly that a client saw.
+    /// That is the system's first wrong step, so it is reported first.
     follows_first_step: bool,
     /// Whether another axis decides the exit code.
     is_secondary: bool,
@@ -87,6 +92,7 @@ pub(crate) fn groups(
     }));
     ranked.sort_by_key(|(rank, incident)| (*rank, incident.time.unwrap_or(Time(u64::MAX))));
 
+    // Within each rank, move the groups that repeat a kind behind the others.
     let mut seen_kinds = BTreeSet::new();
     let mut groups = Vec::new();
     for (rank, group) in group_alike(ranked) {
@@ -133,7 +139,7 @@ fn incident(
     }
 }
 
-/// Returns the time of a violated invariant.
+/// Returns the time of the protocol step that violated an invariant, if `diagnosis` is about one.
 fn step_time(diagnosis: &Diagnosis<'_>) -> Option<Time> {
     details::time(diagnosis.anomaly).filter(|_| diagnosis.axis == Axis::Trace)
 }
@@ -156,7 +162,9 @@ fn group_alike(ranked: Vec<(Rank, Incident)>) -> Vec<(Rank, Group)> {
     let mut positions = BTreeMap::new();
     let mut lists: Vec<(Rank, Vec<Incident>)> = Vec::new();
     for (rank, incident) in ranked {
-        // Both checks of a history can show the same symptom.
+        // Incidents of different checks stay apart, except on the axes of consistency and
+        // durability, which can show the same symptom. `example.0` is the index of the check's
+        // finding.
         let check =
             (!incident.axis.is_about_history()).then_some((incident.axis, incident.example.0));
         let key = (

@@ -1,4 +1,9 @@
 //! Reduces the anomalies of a verdict to its distinct findings, and marks those that are known.
+//!
+//! An *incident* is the first anomaly of one object, together with its consequences. An
+//! *occurrence* is an incident or a reported error, reduced to the facts by which it is recognized.
+//! Occurrences with the same *signature*, which omits the details of the run, are one distinct
+//! finding. A finding is *known* if an *entry* of the user's list of accepted bugs covers it.
 
 use super::disturbances::downtime;
 use super::episodes::culprit;
@@ -72,6 +77,7 @@ pub(crate) fn identify_findings(
             continue;
         }
 
+        // For a new finding, the report says how an entry that nearly covers it differs.
         let mut missed_entries = known.iter().filter(|_| entry.is_none());
         findings.push(DistinctFinding {
             signature: occurrence.signature.clone(),
@@ -84,6 +90,7 @@ pub(crate) fn identify_findings(
         });
     }
 
+    // `false` sorts first, so the new findings precede the known ones.
     findings.sort_by_key(|finding| finding.known.is_some());
     let known_count = findings
         .iter()
@@ -154,7 +161,8 @@ fn covering_entries<'a>(
     let covering = |occurrence| known.iter().find(|entry| entry.covers(occurrence, search));
     let direct = Vec::from_iter(occurrences.clone().map(covering));
 
-    // An entry covers other kinds only in a run that also has the entry's own finding.
+    // An entry also covers the side effects of its bug, such as stale reads after a lost write, but
+    // only if the run shows that bug itself.
     let matched = BTreeSet::from_iter(direct.iter().flatten().copied());
     let with_effects = occurrences.zip(direct).map(|(occurrence, entry)| {
         let mut candidates = matched.iter().copied();
@@ -168,7 +176,8 @@ fn covering_entries<'a>(
 /// A known bug must not turn a run that tested too little into a pass, so each undecided check
 /// needs an explanation. A finding explains the undecided checks of its own workload. A crash or an
 /// outage explains all of them, since it stops clients and ends episodes, but only if the run got
-/// as far as its faults. Nothing explains a run below its minimum or without its failover.
+/// as far as its faults. Nothing explains a run that was cut short with too few rounds or
+/// operations, or that lacks a required failover.
 fn status_with_known(verdict: &Verdict, evidence: &Evidence) -> WithKnown {
     let axes = [&verdict.consistency, &verdict.durability, &verdict.progress];
     let mut checks = axes.into_iter().flat_map(|axis| &axis.findings);
@@ -216,6 +225,7 @@ fn located_occurrences(verdict: &Verdict, evidence: &Evidence) -> Vec<Located> {
         .filter(|(axis, _)| *axis != Axis::Coverage)
     {
         for (index, finding) in result.findings.iter().enumerate() {
+            // `FailedFsyncs` only suggests a cause for another finding, and is no bug of its own.
             if finding.validity != Validity::Invalid || Check::FailedFsyncs.produced(finding) {
                 continue;
             }
@@ -242,7 +252,9 @@ fn of_finding(
         incident.axis == axis && finding_index == index
     });
 
-    let single = |signature: Signature, time: Option<Time>| {
+    // Returns an occurrence that is not derived from an incident. It takes the position of the
+    // closest incident of its kind, so that it is reported in the same order.
+    let standalone = |signature: Signature, time: Option<Time>| {
         let alike =
             (incidents.iter()).filter(|other| other.incident.anomaly_kind() == signature.kind);
 
@@ -256,20 +268,22 @@ fn of_finding(
         }
     };
 
+    // Crashes and errors that nodes reported are identified by their messages.
     let reported = reported_errors(finding, evidence);
     if !reported.is_empty() {
         let errors = reported.into_iter();
         return errors
-            .map(|(error, time)| single(error, Some(time)))
+            .map(|(error, time)| standalone(error, Some(time)))
             .collect();
     }
 
+    // A lack of service that a crash explains is not a second bug.
     let is_consequence = |anomaly: &Anomaly| follows_from_crash(anomaly, evidence);
     if !finding.anomalies.is_empty() && finding.anomalies.iter().all(is_consequence) {
         return Vec::new();
     }
 
-    // A finding whose anomalies are all consequences of another check's has no incidents.
+    // Without anomalies or groups there are no incidents, so the finding is one occurrence.
     if finding.anomalies.is_empty() || verdict.groups.is_empty() {
         let anomaly = finding.anomalies.first();
         let kind = anomaly.map_or(&finding.check, |anomaly| &anomaly.kind);
@@ -277,21 +291,17 @@ fn of_finding(
             workload: finding.workload.clone(),
             ..Signature::of_kind(AnomalyKind::named(kind))
         };
-        return vec![single(signature, None)];
+        return vec![standalone(signature, None)];
     }
 
-    let located = incidents.into_iter().map(
-        |LocatedIncident {
-             incident,
-             count,
-             position,
-         }| Located {
-            occurrence: of_incident(incident, evidence),
-            axis,
-            count,
-            position: Some(position),
-        },
-    );
+    // Otherwise each incident is an occurrence. There are none if all anomalies of the finding are
+    // consequences of another check's.
+    let located = incidents.into_iter().map(|entry| Located {
+        occurrence: of_incident(entry.incident, evidence),
+        axis,
+        count: entry.count,
+        position: Some(entry.position),
+    });
     located.collect()
 }
 
@@ -323,6 +333,8 @@ fn located_incidents(verdict: &Verdict) -> Vec<LocatedIncident<'_>> {
     all
 }
 
+/// Returns the occurrence of `incident`. Its fault classes are that of the proven cause, or else
+/// those of all faults that may have caused it.
 fn of_incident(incident: &Incident, evidence: &Evidence) -> Occurrence {
     let class = |id: &u32| {
         let mut faults = evidence.record.faults.iter();
@@ -391,6 +403,7 @@ fn crash_prevented_recovery(anomaly: &Anomaly, evidence: &Evidence) -> bool {
     let has_stayed_down = |node: &Node| {
         let mut statuses = evidence.record.statuses.iter();
         let status = statuses.find(|status| status.node == node.to_string());
+        // Older runs did not record `has_exited`. A node without a role did not respond.
         status.is_none_or(|status| status.has_exited.unwrap_or(status.role.is_none()))
     };
     let crashed = crashes(evidence).into_iter().map(|crash| crash.death.node);

@@ -8,7 +8,7 @@ use ordeal_checker::finding::{Finding, Validity};
 use serde::Serialize;
 use std::fmt::{self, Display};
 
-/// Returns a finding if the nodes did not converge on an overloaded machine.
+/// Returns a finding if the replicas did not come to agree, and the machine was overloaded.
 pub(super) fn check(survey: &Survey<'_>) -> Option<Finding> {
     let overload = survey.evidence.record.starvation_in_convergence()?;
     let facts = StarvedConvergence { overload };

@@ -1,7 +1,8 @@
-//! Turns the outcomes of steps into findings.
+//! Turns the outcomes of a scenario's or an episode's steps into findings.
 //!
-//! A missed step means that the scenario did not run as written, so it affects coverage. A failed
-//! expectation is a property of the target, so it affects progress.
+//! A step is *missed* if it could not be carried out. The scenario then did not run as written,
+//! which affects coverage. An `expect` step *fails* if the target does not behave as expected,
+//! which affects progress.
 
 use super::ruling::worst;
 use super::survey::Survey;
@@ -64,7 +65,8 @@ pub(super) fn expectations(survey: &Survey<'_>) -> Option<Finding> {
     let is_expectation = |step: &Step| matches!(step, Step::Expect { .. });
     let is_planned = evidence.plan.faults.all_steps().any(is_expectation);
 
-    // A run may end before a step, and episodes that fill a set time repeat theirs.
+    // Count the expectations that ran, and not those in the plan: a run may end before a step, and
+    // episodes that fill a set time repeat their steps.
     let evaluated = evidence.steps.iter().filter(|event| has_run(event));
     let steps = evaluated.filter_map(|event| planned_step(event, evidence));
     let expected = steps.filter(is_expectation).count();
@@ -74,6 +76,7 @@ pub(super) fn expectations(survey: &Survey<'_>) -> Option<Finding> {
         .rulings_on(|symptom| matches!(symptom, Symptom::FailedExpectation { .. }).then_some(()));
     let validity = worst(&rulings);
     let overload = rulings.iter().find_map(|(_, ruling)| ruling.overload());
+    // Mention the machine's load only if it is what keeps the result from being a violation.
     let overload = overload.filter(|_| validity == Validity::Unknown);
 
     let facts = Expectations {

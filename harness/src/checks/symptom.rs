@@ -27,7 +27,8 @@ pub(crate) enum Symptom<'a> {
         /// Whether one of them never served, while another node recovered quickly.
         has_quick_peer: bool,
     },
-    /// Some replication groups had no leader, or a silent member, after the last heal.
+    /// After the last heal, some replication groups had a silent member or no leader, or did not
+    /// serve their keys.
     StalledGroups { since: Time },
     /// A node did not answer for the recovery bound, although no fault was active.
     Stall(Silence),

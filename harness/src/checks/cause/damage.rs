@@ -1,6 +1,9 @@
 //! Finds the first illegal result of each object, and counts its later anomalies as consequences.
 //!
 //! An object is a key, an element of a collection without keys, or else a workload's whole state.
+//!
+//! The *scene* of an anomaly holds its operations, and the window of time in which the object must
+//! have gone wrong. A *root* is a lost or duplicated write, which can explain other anomalies.
 
 use super::Course;
 use super::scene::Scene;
@@ -40,10 +43,12 @@ struct Violation<'a> {
 /// The order of violations. The least one of each object becomes its example.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Precedence {
+    /// The end of the scene's window, at which a result showed the violation.
     noticed: Time,
-    /// Of anomalies that the same result shows, a loss or a duplicate is the most specific.
+    /// False for a loss or a duplicate, which thus precedes other anomalies that the same result
+    /// shows. It is the most specific of them.
     is_indirect: bool,
-    /// Otherwise the check of consistency is, because it considers every operation.
+    /// Among the others, consistency precedes durability, because it considers every operation.
     axis: Axis,
     time: Time,
 }
@@ -128,6 +133,8 @@ fn beginning_with<'a>(
         consequences: 0,
     };
 
+    // Take the kind of the earliest root on the same object that can explain `first`, or else that
+    // of a loss at the same time. Without either, only note whether a loss would fit.
     let explaining = roots.iter().filter(|root| {
         can_explain(&root.diagnosis.kind, &first.diagnosis.kind)
             && root.scene.began.min(root.scene.window.from) <= first.scene.window.to
@@ -176,7 +183,9 @@ fn vanished_writes<'a>(violation: &Violation<'a>, witnesses: &Witnesses) -> Vec<
     let is_gone = |write: &&Witness| match &diagnosis.proved_by[..] {
         _ if diagnosis.kind.is_loss() => diagnosis.writes.contains(&write.index),
         _ if !can_explain(&AnomalyKind::LostWrite, &diagnosis.kind) => false,
+        // Without a proof, any write of the anomaly may be the lost one.
         [] => witnesses.may_be_lost(write, violation.scene.window.to),
+        // A proof ends with the operation that the illegal result missed.
         [.., missed] => diagnosis.fits_rollback && write.index == *missed,
     };
     Vec::from_iter(violation.scene.operations.iter().copied().filter(is_gone))
@@ -201,6 +210,7 @@ fn objects<'a>(diagnosis: &'a Diagnosis<'a>, witnesses: &Witnesses) -> BTreeSet<
     if names.is_empty() {
         names.extend(elements.iter().map(ToString::to_string));
     }
+    // The empty name stands for the workload's whole state.
     if names.is_empty() {
         names.push(String::new());
     }

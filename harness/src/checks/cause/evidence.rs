@@ -1,4 +1,8 @@
 //! Lists the faults that can have caused an incident, and names one if evidence ties it to that.
+//!
+//! An *incident* is the first anomaly of one object. Its *window* is the time in which the object
+//! must have gone wrong, and its *scene* adds the operations involved. Two kinds of evidence count:
+//! a node answered while a partition had cut it off, or a fault destroyed the data that is missing.
 
 use super::Course;
 use super::damage::Damage;
@@ -29,6 +33,9 @@ pub(super) fn candidates(window: Window, witnesses: &Witnesses, course: &Course<
 }
 
 /// Returns the only candidate of `incident` that evidence ties to its `damage`, if there is one.
+///
+/// A partition can be blamed only if the history `knows_responders`: it names the node that
+/// answered each operation, and not only the node to which the operation was sent.
 pub(super) fn cause(
     damage: &Damage<'_>,
     incident: &Incident,
@@ -53,6 +60,7 @@ pub(super) fn cause(
     })
 }
 
+/// Returns the period in which `fault` was active. That of an unhealed fault never ends.
 fn interval(fault: &FaultView) -> Option<TimeInterval> {
     fault.window(Time(u64::MAX))
 }
@@ -89,8 +97,8 @@ fn destroyers<'a>(
         Effect::Conflict => faults.clear(),
         Effect::Loss { next_survivor } => {
             faults.retain(|fault| removes_nodes(fault) && fault.installed <= Some(next_survivor));
-            let is_alone = faults.len() == 1;
-            faults.retain(|fault| is_alone && !fault.lost_data.is_empty());
+            let is_only_fault = faults.len() == 1;
+            faults.retain(|fault| is_only_fault && !fault.lost_data.is_empty());
             faults.retain(|fault| fault.nodes.len() >= majority(nodes));
         }
         Effect::Failure(anomaly) => {
@@ -100,6 +108,7 @@ fn destroyers<'a>(
         }
     }
 
+    // A fault can only have destroyed what was written or served before it.
     faults.retain(|fault| fault.installed >= Some(scene.began));
     faults
 }

@@ -8,6 +8,9 @@
 //! The window starts at the last response that shows the object to be correct. That response must
 //! come from the node that later returned the illegal result, because another node may have a good
 //! copy while that one is already damaged.
+//!
+//! A [`Scene`] is that window together with the anomaly's operations, its *witnesses*. The
+//! *observer* is the operation that returned the illegal result.
 
 use super::Course;
 use super::witnesses::{Witness, Witnesses};
@@ -90,7 +93,9 @@ impl<'a> Scene<'a> {
         mut operations: Vec<&'a Witness>,
         witnesses: &'a Witnesses,
     ) -> Option<Self> {
-        // The operation with the illegal result must come first.
+        // Move the observer to the front. A proof already lists it first. Without a proof, it is
+        // the operation at which the checker's search for an order was blocked, and operations that
+        // completed later are irrelevant. For a stale read, it is the read, so writes sort last.
         let is_unproved = diagnosis.proved_by.is_empty();
         let blocked = details::first_blocked(diagnosis.anomaly).filter(|_| is_unproved);
         if let Some(blocked) = blocked.and_then(|index| witnesses.get(index)) {
@@ -102,6 +107,7 @@ impl<'a> Scene<'a> {
 
         let (&observer, others) = operations.split_first()?;
         let earliest = *operations.iter().min_by_key(|it| it.invoked)?;
+        // The last successful operation, or the last of all if none succeeded.
         let last = *(operations.iter()).max_by_key(|it| (it.is_ok, it.completed))?;
 
         // Find the last time at which the object is known to have been correct.
@@ -122,6 +128,8 @@ impl<'a> Scene<'a> {
                 to: last.completed,
             },
             began: earliest.invoked,
+            // A final read can come long after the damage, so the last correct time dates it
+            // better.
             time: (last_correct.filter(|_| last.is_final)).unwrap_or(last.completed),
             effect: Effect::Conflict,
             culprit: Some(observer),
@@ -190,7 +198,8 @@ impl<'a> Scene<'a> {
         let last_load = |node: &String| last_load(node, since_served, course);
         let from = (anomaly.nodes.iter().filter_map(last_load)).fold(began, Time::min);
 
-        // A missed recovery is only noticed once its bound has passed.
+        // A crash has an exact time. A missed recovery is noticed only once its time limit has
+        // passed, so it is dated by the time at which the node last served.
         let has_exact_time = details::time(anomaly).is_some();
         Some(Scene {
             window: Window { from, to },
@@ -203,9 +212,11 @@ impl<'a> Scene<'a> {
     }
 }
 
-/// Returns when `node` had last loaded its files, if it was restarted `since_served`.
+/// If `node` was restarted during `since_served`, returns the time of its last start before that
+/// period, or zero if that was its first start.
 ///
-/// A running node does not notice that its files are damaged, so only a start proves them intact.
+/// A running node does not notice that its files are damaged. So the damage that a restart reveals
+/// may date from any time since the previous start, which last proved the files intact.
 fn last_load(node: &String, since_served: Window, course: &Course<'_>) -> Option<Time> {
     let restarts = (course.faults.iter()).filter(|fault| fault.restarted.contains(node));
     let outages = restarts.filter_map(|fault| fault.window(Time(u64::MAX)));

@@ -1,5 +1,8 @@
 //! Reads from the history when and where the operations of the anomalies happened, and what the
 //! other operations prove about their objects.
+//!
+//! A *witness* is an operation that an anomaly names. A *sighting* is a read that returned a value
+//! which a witness wrote, and so proves that the value still existed at that time.
 
 mod survivors;
 
@@ -19,7 +22,8 @@ pub(crate) struct Witnesses {
     named: BTreeMap<u64, Witness>,
     /// The invocation and completion of the acknowledged writes that were sent to each node.
     served: BTreeMap<String, Vec<(Time, Time)>>,
-    /// The invocation and completion of the writes that are like a lost one but survived, in order.
+    /// The invocation and completion of the writes that have the same workload and function as a
+    /// lost one, but survived. They are in order of invocation.
     survivors: Vec<(Time, Time)>,
     /// The results that show each value which one of `named` wrote.
     sightings: BTreeMap<Datum, Vec<Moment>>,
@@ -59,11 +63,8 @@ struct Moment {
 }
 
 impl Witnesses {
-    /// Reads `history` at most twice. `class` returns `None` for an invocation that writes nothing,
-    /// and equal values for writes that are checked alike.
-    ///
-    /// # Errors
-    /// If the history cannot be read.
+    /// Reads `history` at most twice. `class` returns `None` for an invocation that writes nothing.
+    /// For a write, it returns the name of its workload within a mix, or an empty name.
     pub(crate) fn of<E, I: Iterator<Item = Result<Event, E>>>(
         diagnoses: &[Diagnosis<'_>],
         history: impl Fn() -> Result<I, E>,
@@ -79,6 +80,7 @@ impl Witnesses {
             return Ok(witnesses);
         }
 
+        // The first pass finds the witnesses, and thus the keys and values that matter.
         let mut survivors = Survivors::of(diagnoses);
         for_each_operation(history()?, |operation| {
             let class = class(&operation.invocation);
@@ -90,18 +92,21 @@ impl Witnesses {
         })?;
         witnesses.survivors = survivors.finish();
 
+        // The second pass finds the other operations on those keys and values.
         if !wanted.is_empty() {
             for_each_operation(history()?, |it| witnesses.observe_objects(it))?;
         }
         Ok(witnesses)
     }
 
+    /// Stores `witness`, and registers its key and its values for the second pass.
     fn add(&mut self, witness: Witness) {
         self.on_key.extend(witness.key.map(|key| (key, Vec::new())));
         (self.sightings).extend(witness.written.iter().map(|datum| (*datum, Vec::new())));
         self.named.insert(witness.index, witness);
     }
 
+    /// Records `operation` if it is an acknowledged write, which shows that its node was serving.
     fn observe_service(&mut self, operation: &Operation, is_write: bool) {
         let completed = operation.completed().unwrap_or(operation.invoked());
         self.end = self.end.max(completed);
@@ -115,6 +120,8 @@ impl Witnesses {
         }
     }
 
+    /// Records a successful `operation` that uses the key of a witness, or returns one of its
+    /// values.
     fn observe_objects(&mut self, operation: &Operation) {
         if operation.success().is_none() {
             return;
@@ -227,6 +234,7 @@ fn data_read(operation: &Operation) -> Vec<Datum> {
     };
     match (operation.invocation.f.as_str(), &completion.value) {
         ("txn", Value::Array(steps)) => {
+            // Each step is `[function, key, value]`, and the function `r` is a read.
             let reads = steps.iter().filter(|step| step[0] == "r");
             Vec::from_iter(reads.flat_map(|step| data(step[1].as_i64(), &step[2])))
         }

@@ -71,6 +71,7 @@ impl<'a> Activity<'a> {
     pub(super) fn new(evidence: &'a Evidence) -> Self {
         let all = leaderships(evidence, evidence.record.phases.recovered);
         let topology = evidence.plan.cluster.topology();
+        // Each group and each shard has its own leader, so only their own leaderships can overlap.
         let mut groups: BTreeMap<_, Vec<Leadership<'a>>> = BTreeMap::new();
         for leadership in all {
             let group = (leadership.group(&topology), leadership.shard);
@@ -138,6 +139,7 @@ pub(super) fn leaderships(evidence: &Evidence, end: Time) -> Vec<Leadership<'_>>
             .parse()
             .is_ok_and(|node| topology.has_shards(node))
     };
+    // A node with shards leads each one separately, which `evidence.shards` records.
     let of_whole_nodes = evidence.cluster.iter().filter(|seen| !has_shards(seen));
 
     // A status lasts until the next one of the same node and shard, so iterate backward.
@@ -180,6 +182,7 @@ fn elections(all: &[Leadership<'_>]) -> u64 {
 /// lower term or, if the terms are equal, started first.
 fn overlaps<'a>(all: &[Leadership<'a>]) -> BTreeMap<&'a str, Vec<Range<Time>>> {
     let mut by_node: BTreeMap<_, Vec<Range<Time>>> = BTreeMap::new();
+    // Sweep through `all` in order of start. `leading` holds those that have not ended yet.
     let mut leading: Vec<&Leadership<'a>> = Vec::new();
     for later in all {
         let start = later.during.start;

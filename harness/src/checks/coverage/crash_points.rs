@@ -1,4 +1,7 @@
 //! Lists the crash points that a run saw and tested.
+//!
+//! A crash point is the moment just before or after a certain disk operation of a node. It counts
+//! as tested if a fault was triggered there.
 
 use crate::evidence::RunRecord;
 use crate::finding::check::Check;

@@ -2,6 +2,9 @@
 //!
 //! The other checks require nothing of the episodes and faults for which there was no time.
 //! Without a minimum, one round would be enough for a pass.
+//!
+//! An *episode* is a part of a run that repeats one fault situation, its *theme*, in *rounds*. A
+//! round counts if its main faults were confirmed and clients got answers around them.
 
 use super::rounds;
 use super::rule::Series;
@@ -51,8 +54,7 @@ pub(super) fn finding(service: &ServiceCoverage<'_>) -> Option<Finding> {
     Some(Check::CutShort.finding(validity, &facts))
 }
 
-/// Returns the setting that left no time for a part of the faults, if one did. A schedule is made
-/// for its `time`, and a scenario that is cut short never passes.
+/// Returns the setting that left no time for a part of the faults, if one did.
 pub(super) fn cutoff(evidence: &Evidence) -> Option<Cutoff> {
     let plan = &evidence.plan;
     let record = &evidence.record;
@@ -60,15 +62,19 @@ pub(super) fn cutoff(evidence: &Evidence) -> Option<Cutoff> {
         return None;
     }
 
-    // The limit is also recorded if it shortened only what follows the main phase.
+    // `record.limit` is also set if the limit shortened only the phases after the faults, so check
+    // that the main phase itself ended early.
     let is_by_limit = record.limit.is_some() && main_length(evidence) < plan.phases.time.0;
     match plan.faults.pacing() {
+        // A schedule is generated to fit `--time`, so only the limit can cut it short.
         Pacing::Clock => return is_by_limit.then_some(Cutoff::Limit),
+        // A scenario that is cut short never passes, so it needs no minimum.
         Pacing::Steps => return None,
         Pacing::Rounds => {}
     }
 
-    // An untimed plan may skip an episode before the time is up, to save time for required ones.
+    // If the plan's time is only an upper limit, the run may skip an episode before that time is
+    // up, to save time for the required episodes.
     let is_by_time = record.is_time_up || !plan.faults.fills_time();
     let cutoff = if is_by_limit {
         Some(Cutoff::Limit)
@@ -117,6 +123,8 @@ fn counted_rounds<T>(series: &Series<'_, T>) -> u64 {
     series.rounds.iter().filter(|round| round.counts()).count() as u64
 }
 
+/// Returns the tested share of the plan, and the number of rounds that count with its `minimum`.
+/// The share is in episodes if some were not tested at all, and otherwise in rounds.
 fn measure_episodes(service: &ServiceCoverage<'_>, minimum: u64) -> (Share, Tested) {
     let counts = Vec::from_iter(rounds::episodes(service).iter().map(counted_rounds));
     let principal = principal_episodes(service.evidence);
@@ -141,7 +149,8 @@ fn measure_episodes(service: &ServiceCoverage<'_>, minimum: u64) -> (Share, Test
     (share, Tested { count, minimum })
 }
 
-/// Measures a schedule by its time. It may have no faults, so it never needs more than it has.
+/// Like [`measure_episodes`], for a schedule, whose share is in seconds. Each fault is a round, and
+/// a schedule with fewer faults than `minimum` needs only those that it has.
 fn measure_schedule(service: &ServiceCoverage<'_>, minimum: u64) -> (Share, Tested) {
     let plan = &service.evidence.plan;
     let share = Share {

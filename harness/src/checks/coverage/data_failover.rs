@@ -1,7 +1,7 @@
-//! Checks that a default run included a failover of the data nodes.
+//! Checks that a default run included a failover of the nodes that hold the data.
 //!
-//! Its rounds can all count without one, because a wait for a new leader may give up, and because
-//! a theme may be played on the nodes that only coordinate.
+//! The other coverage checks can pass without one, because a wait for a new leader may give up, and
+//! because faults may hit only nodes that coordinate, such as configuration servers.
 
 use super::activity::{Leadership, leaderships};
 use super::cut_short::cutoff;
@@ -18,7 +18,8 @@ use std::collections::BTreeMap;
 
 /// Returns an unknown finding if no group of data nodes failed over.
 ///
-/// A run that was interrupted, or that the user's time cut short, says so itself and needs none.
+/// No failover is required of a run that was interrupted, or that the user's `--time` or `--limit`
+/// cut short. Its verdict already says that it is incomplete.
 pub(in crate::checks) fn finding(evidence: &Evidence) -> Option<Finding> {
     let plan = &evidence.plan;
     let is_short = match cutoff(evidence) {
@@ -38,7 +39,7 @@ pub(in crate::checks) fn finding(evidence: &Evidence) -> Option<Finding> {
         return None;
     }
 
-    // The user may never have named the only group.
+    // If the cluster has only one group, the user may never have named it, so omit its name.
     if plan.cluster.topology().groups().len() == 1 {
         groups.clear();
     }
@@ -58,7 +59,8 @@ pub(super) fn successors(evidence: &Evidence) -> Vec<Leadership<'_>> {
 
     for leader in leaderships(evidence, Time(u64::MAX)) {
         let Some(new) = leader.node() else { continue };
-        let Some(old) = last_leaders.insert((leader.group(&topology), leader.shard), new) else {
+        let predecessor = last_leaders.insert((leader.group(&topology), leader.shard), new);
+        let Some(old) = predecessor else {
             continue;
         };
         let is_failover = confirmed(&evidence.record.faults).any(|(fault, (from, to))| {

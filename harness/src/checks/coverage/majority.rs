@@ -21,11 +21,11 @@ pub(super) type IntervalNs = (u64, u64);
 /// The shortest period of a schedule in which a cluster can have replaced its leader.
 const WINDOW_MIN_NS: u64 = 1_000_000_000;
 
-/// Returns the periods in which clients must get answers for a round to count.
+/// Returns the periods in which clients must get answers for the faults to count toward coverage.
 ///
-/// Episodes record these periods. In a schedule, they are those in which the faults left the
-/// cluster available. If there are none, the only period starts at the first heal, and the second
-/// result is the time of that heal.
+/// Episodes record one period for each of their rounds. In a schedule, the periods are those in
+/// which the faults left the cluster available. If there are none, the only period starts at the
+/// first heal, and the second result is the time of that heal.
 pub(super) fn periods(evidence: &Evidence) -> (Vec<IntervalNs>, Option<u64>) {
     let plan = &evidence.plan;
     let record = &evidence.record;
@@ -38,7 +38,8 @@ pub(super) fn periods(evidence: &Evidence) -> (Vec<IntervalNs>, Option<u64>) {
         );
     }
 
-    // A scenario that expects an outage tests a system for which a majority is not enough.
+    // A scenario that expects no node to serve tests a system for which a majority is not enough.
+    // Such a system needs no answers during its faults.
     let mut steps = plan.faults.steps().iter();
     let expects_outage = steps.any(|step| match step {
         Step::Expect { that, .. } => matches!(that, Condition::NoOk(nodes) if nodes.is_all()),
@@ -50,7 +51,8 @@ pub(super) fn periods(evidence: &Evidence) -> (Vec<IntervalNs>, Option<u64>) {
     let mut periods = Vec::from_iter(windows.map(|(from, to)| (from, to.min(stopped))));
     periods.retain(|(from, to)| to.saturating_sub(*from) >= WINDOW_MIN_NS && !expects_outage);
 
-    match confirmed(&record.faults).map(|(_, (_, to))| to).min() {
+    let first_heal = confirmed(&record.faults).map(|(_, (_, to))| to).min();
+    match first_heal {
         Some(healed) if periods.is_empty() => (vec![(healed, u64::MAX)], Some(healed)),
         _ => (periods, None),
     }
@@ -131,6 +133,7 @@ pub(super) fn stopped_nodes(record: &FaultReport) -> &[Node] {
 
 /// Returns the directed edges on which the fault lets no message pass.
 pub(super) fn blocked_edges(record: &FaultReport) -> impl Iterator<Item = Edge> {
+    // The confirmation of a partition lists the edges on which it dropped packets.
     let dropped = match record.effect.proof() {
         Some(Confirmation::Cut(dropped) | Confirmation::AskedAlone { dropped, .. }) => {
             Some(dropped)
@@ -140,6 +143,7 @@ pub(super) fn blocked_edges(record: &FaultReport) -> impl Iterator<Item = Edge> 
     let packets = dropped
         .into_iter()
         .flat_map(|dropped| dropped.packets.keys());
+    // That of a gate lists the edges on which it held messages back.
     let gated = match &record.effect {
         FaultEffect::Installed(Confirmation::Gated { edges, .. }) => edges.as_slice(),
         _ => &[],

@@ -1,4 +1,8 @@
 //! The `operations` check: clients must have been answered often enough, also during faults.
+//!
+//! Answers are needed in the main phase as a whole, and in its *periods*: the times in which faults
+//! were active but left the cluster able to serve. If the faults never did, the only period follows
+//! the first heal. A *shortfall* is a kind of operation that needed an answer and got none.
 
 use super::majority::{IntervalNs, confirmed};
 use super::rounds;
@@ -15,16 +19,18 @@ use serde_json::json;
 /// Returns the `operations` finding.
 pub(super) fn finding(service: &ServiceCoverage<'_>) -> Finding {
     let phases = &service.evidence.record.phases;
+    // The operations of all periods together.
     let around = service.around();
     let counts = |tally: &Tally| [Kind::Read, Kind::Write].map(|kind| tally.of(kind));
 
-    // A slow client may send fewer operations than a sample has.
+    // A run needs `SAMPLE` successes. A slow client may not even send that many operations, so a
+    // quarter of those sent is enough, but never less than a quarter of `SAMPLE`.
     let sent: u64 = counts(&service.main)
         .iter()
         .map(|count| count.invoked)
         .sum();
     let required = (sent / 4).clamp(SAMPLE / 4, SAMPLE);
-    let outcome = match starvation(service) {
+    let outcome = match first_shortfalls(service) {
         _ if service.ok < required => ServiceOutcome::TooFewSuccesses {
             required,
             duration_s: phases.healed.0.saturating_sub(phases.main.0) / 1_000_000_000,
@@ -60,11 +66,12 @@ pub(super) fn finding(service: &ServiceCoverage<'_>) -> Finding {
 
 /// Returns the kinds of operation that needed an answer and got none, and the period in which
 /// that happened.
-fn starvation(service: &ServiceCoverage<'_>) -> Option<(Vec<Shortfall>, Period)> {
+fn first_shortfalls(service: &ServiceCoverage<'_>) -> Option<(Vec<Shortfall>, Period)> {
     let all_periods = Vec::from_iter(service.periods.0.iter().map(|(period, _)| *period));
     let class_shortfalls = starved(&rounds::classes(service))
         .map(|(_, shortfalls)| shortfalls)
         .unwrap_or_default();
+    // The first single period that lasted an election timeout, and lacked answers.
     let held =
         starved(&rounds::held(service)).map(|(period, shortfalls)| (vec![period], shortfalls));
 
@@ -85,6 +92,7 @@ fn starvation(service: &ServiceCoverage<'_>) -> Option<(Vec<Shortfall>, Period)>
         .filter(|(periods, _)| !records_rounds || periods.is_empty());
     let (periods, shortfalls) = candidates.find(|(_, shortfalls)| !shortfalls.is_empty())?;
 
+    // Name the faults under which, or after which, the answers were missing.
     let faults = |is_relevant: &dyn Fn(IntervalNs) -> bool| {
         let relevant =
             confirmed(&service.evidence.record.faults).filter(|(_, window)| is_relevant(*window));
@@ -104,7 +112,8 @@ fn starvation(service: &ServiceCoverage<'_>) -> Option<(Vec<Shortfall>, Period)>
     Some((shortfalls, period))
 }
 
-/// Returns the subject and the shortfalls of a series that is uncovered only for lack of answers.
+/// Returns the subject and the shortfalls of the first series of rounds that misses its coverage
+/// only for lack of answers: it has a round whose faults were confirmed, but none that counts.
 fn starved<T: Copy>(all: &[Series<'_, T>]) -> Option<(T, Vec<Shortfall>)> {
     lacking(all, Round::counts).find_map(|series| {
         let round = series.rounds.iter().find(|round| round.is_confirmed())?;

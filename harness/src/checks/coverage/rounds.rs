@@ -1,5 +1,11 @@
-//! Divides a run into rounds. Episodes record theirs. In a schedule or a scenario each fault is a
-//! round, and so is each period for which an episode would have demanded service.
+//! Divides a run into *rounds*, which are single attempts at a fault situation.
+//!
+//! A round *counts* if its main faults were confirmed and clients got answers around them. A
+//! *series* holds the rounds with one subject, and a required series needs a round that counts.
+//!
+//! Episodes, which each repeat the situation of one *theme*, record their rounds. A schedule or a
+//! scenario has none, so each of its faults is taken as a round, and so is each long period in
+//! which its faults left the cluster able to serve.
 
 use super::majority::{IntervalNs, confirmed};
 use super::rule::{Round, Series, is_certain, lacking};
@@ -16,8 +22,10 @@ use ordeal_nemesis::internal::{EpisodeRecord, FaultKind, FaultReport, Halt, Traf
 use ordeal_workloads::Kind;
 use std::collections::BTreeSet;
 
-/// Returns a round of `faults`, around which the operations of `tally` were sent. A kind of
-/// operation is relevant if `is_relevant` accepts it and the number that were sent.
+/// Returns a round of `faults`, around which the operations of `tally` were sent.
+///
+/// `is_relevant` receives a kind of operation and the number that were sent, and says whether the
+/// round needs an answer to that kind.
 fn round_of<'a>(
     service: &ServiceCoverage<'a>,
     faults: impl Iterator<Item = &'a FaultReport>,
@@ -39,6 +47,7 @@ fn round_of<'a>(
 pub(super) fn episodes<'a>(service: &ServiceCoverage<'a>) -> Vec<Series<'a, &'a str>> {
     let planned = &service.evidence.plan.faults;
     let record = &service.evidence.record;
+    // These two halts mean that the run ended during the episode, and not that the episode failed.
     let is_stop = |halt| matches!(halt, Some(Halt::Stopped | Halt::Silent));
     let is_time_up = (planned.fills_time() || record.limit.is_some())
         && record.interrupted.is_none()
@@ -48,25 +57,26 @@ pub(super) fn episodes<'a>(service: &ServiceCoverage<'a>) -> Vec<Series<'a, &'a 
             .is_some_and(|last| is_stop(last.halt));
 
     let all = (1..).zip(planned.episodes()).map(|(number, episode)| {
+        // The records of the episode, one for each time that it was played.
         let mut runs = record.episodes.iter().filter(|run| run.number == number);
-        let rounds = runs.clone();
-        let rounds = rounds.flat_map(|run| run.rounds.iter().zip(&episode.rounds));
-        let rounds = rounds.map(|(executed, round)| {
+        let round_pairs = runs
+            .clone()
+            .flat_map(|run| run.rounds.iter().zip(&episode.rounds));
+
+        // A round needs an answered write. It needs an answered read if the workload sends nothing
+        // else, or if the theme is about reads.
+        let needs_every_kind = service.kinds.len() == 1 || episode.traffic == Traffic::Reads;
+        let rounds = round_pairs.map(|(executed, round)| {
+            // An incomplete round gets no faults, so it cannot count.
             let is_complete =
                 executed.faults.len() >= round.fault_count() && !executed.is_incomplete;
             let is_own =
                 |fault: &&FaultReport| is_complete && executed.faults.contains(&fault.planned.id);
+            let faults = record.faults.iter().filter(is_own);
             let tally = service.periods.starting_at(executed.start_ns);
-            round_of(
-                service,
-                record.faults.iter().filter(is_own),
-                &tally,
-                |kind, _| {
-                    kind == Kind::Write
-                        || service.kinds.len() == 1
-                        || episode.traffic == Traffic::Reads
-                },
-            )
+            round_of(service, faults, &tally, |kind, _| {
+                kind == Kind::Write || needs_every_kind
+            })
         });
         Series {
             subject: episode.theme.as_str(),
@@ -81,8 +91,11 @@ pub(super) fn episodes<'a>(service: &ServiceCoverage<'a>) -> Vec<Series<'a, &'a 
     all
 }
 
-/// Returns a series for each class of faults. The faults of a schedule overlap and do not wait
-/// for clients, so they share their periods, and a rare kind of operation is not relevant.
+/// Returns a series for each class of faults, in which each fault is a round.
+///
+/// The faults of a schedule overlap and do not wait for clients, so all rounds are judged by the
+/// same operations. A kind that was rarely sent may lack an answer by chance, so it needs one only
+/// if nothing at all was answered.
 pub(super) fn classes<'a>(service: &ServiceCoverage<'a>) -> Vec<Series<'a, FaultKind>> {
     let faults = &service.evidence.record.faults;
     let around = service.around();
@@ -106,8 +119,9 @@ pub(super) fn classes<'a>(service: &ServiceCoverage<'a>) -> Vec<Series<'a, Fault
     all.collect()
 }
 
-/// Returns a series for each period of a schedule that lasted an election timeout. An episode
-/// would have held those faults until clients were answered.
+/// Returns a series for each period in which faults were held for at least an election timeout, and
+/// left the cluster able to serve. That was enough time to fail over, so clients need answers in
+/// each one. Episodes have no such series, because they wait for answers themselves.
 pub(super) fn held<'a>(service: &ServiceCoverage<'a>) -> Vec<Series<'a, IntervalNs>> {
     let plan = &service.evidence.plan;
     let record = &service.evidence.record;
@@ -189,6 +203,7 @@ fn accept_outages(episodes: &mut [Series<'_, &str>], records: &[EpisodeRecord]) 
         runs.any(|run| run.number == number && run.outage.is_some() && !run.needed_clock_restart)
     };
     let required = (1..).zip(episodes).filter(|(_, series)| series.is_required);
+    // The episodes that ended in an outage before any of their rounds counted, and the others.
     let (excused, others): (Vec<_>, Vec<_>) = required.partition(|(number, series)| {
         has_outage(*number) && !series.rounds.iter().any(Round::counts)
     });
@@ -214,11 +229,14 @@ fn is_required(evidence: &Evidence, fault: &FaultReport) -> bool {
 
     let class = spec.class();
     if !plan.injection.nemesis.is_combined() {
+        // The user named the classes. However, the sweep over crash points adds admin commands and
+        // custom faults only to make the nodes reach more points, so those are not required.
         let is_auxiliary = plan.injection.nemesis.is_sweep()
             && matches!(class, FaultKind::Admin | FaultKind::Custom);
         return !is_auxiliary;
     }
 
+    // A combined nemesis, such as `mixed`, has chosen the classes itself.
     let planned_end_ns = record
         .phases
         .main

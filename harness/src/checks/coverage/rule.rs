@@ -1,6 +1,9 @@
-//! The coverage rule: a round counts if its main faults were confirmed, and operations of the
-//! relevant kinds were answered around them. Each required series needs a round that counts. Even
-//! if no series is required, the run needs one such round.
+//! The coverage rule, which decides whether a run has tested enough.
+//!
+//! A *round* is one attempt at a fault situation. It counts if its main faults were confirmed, and
+//! operations of the relevant kinds were answered around them. A *series* holds the rounds with one
+//! subject, such as one class of faults. Each required series needs a round that counts. Even if no
+//! series is required, the run needs one such round.
 
 use crate::finding::facts::Shortfall;
 use ordeal_nemesis::internal::{ActionSpec, FaultEffect, FaultKind, FaultReport};
@@ -30,14 +33,16 @@ pub(super) fn is_certain(class: FaultKind) -> bool {
 impl Round<'_> {
     /// Returns true if all of the round's main faults, those of its highest rank, were confirmed.
     ///
-    /// Delays and uncertain faults rank lower, because they only prepare for the others. For
-    /// example, in a round with a delay and a kill, only the kill must be confirmed. A gate that
-    /// met no message was only a precaution, so it ranks lowest.
+    /// Delays, and faults that may find nothing to affect, rank lower because they only prepare for
+    /// the others. For example, in a round with a delay and a kill, only the kill must be
+    /// confirmed. A gate, which holds back selected messages, ranks lowest if no such message was
+    /// sent: it was only a precaution.
     pub(super) fn is_confirmed(&self) -> bool {
         let rank = |report: &&FaultReport| {
             let fault = &report.planned.fault;
             let is_idle_gate = matches!(fault.action, ActionSpec::Gate(_))
                 && matches!(report.effect, FaultEffect::NoEffect(_));
+            // Tuples compare from left to right, and `true` ranks above `false`.
             (
                 !is_idle_gate,
                 !fault.only_delays(),
@@ -55,7 +60,8 @@ impl Round<'_> {
     }
 }
 
-/// Returns the series that need a round that passes `test`, and have none.
+/// Returns the required series in which no round passes `test`. If no round of any series passes,
+/// returns all series.
 pub(super) fn lacking<'s, 'a, T>(
     all: &'s [Series<'a, T>],
     test: fn(&Round<'a>) -> bool,

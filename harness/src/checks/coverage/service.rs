@@ -1,4 +1,5 @@
-//! Counts the operations of the main phase, in total and for each period that needs service.
+//! Counts the operations of the main phase, in total and for each period in which clients must get
+//! answers despite the faults.
 
 use super::majority::{confirmed, periods};
 use super::request::TimedRequest;
@@ -12,14 +13,18 @@ pub(in crate::checks) struct ServiceCoverage<'a> {
     pub(super) evidence: &'a Evidence,
     /// The kinds of operation that the workload keeps sending.
     pub(super) kinds: Vec<Kind>,
+    /// The operations of the whole main phase.
     pub(super) main: Tally,
-    /// The periods in which rounds need their answers.
+    /// The periods in which clients must get answers, each with its operations.
     pub(super) periods: Periods,
-    /// The time of the first heal, if the faults were outages and so the only period follows it.
+    /// The time of the first heal, if the faults never left the cluster able to serve for long
+    /// enough. The only period then starts at that heal.
     pub(super) outage_end: Option<u64>,
     /// The times at which a confirmed fault was active.
     faults: Intervals,
+    /// The number of successful operations.
     pub(super) ok: u64,
+    /// The number of those that completed while a confirmed fault was active.
     pub(in crate::checks) ok_during_faults: u64,
 }
 
@@ -41,7 +46,7 @@ impl<'a> ServiceCoverage<'a> {
         }
     }
 
-    /// Counts `request`. In a mix, `part` is the name of its workload.
+    /// Counts `request`. If the run mixes several workloads, `part` names the one that sent it.
     pub(super) fn record(&mut self, request: &TimedRequest, part: Option<&'static str>) {
         if !request.is_main {
             return;
@@ -56,7 +61,8 @@ impl<'a> ServiceCoverage<'a> {
         }
     }
 
-    /// Returns the operations of all periods, or of the main phase if there is none.
+    /// Returns the operations around the faults: those of all periods, or of the main phase if
+    /// there is no period.
     pub(super) fn around(&self) -> Tally {
         match &self.periods.0[..] {
             [] => self.main.clone(),

@@ -9,8 +9,8 @@ use ordeal_checker::finding::{Finding, Validity};
 use ordeal_nemesis::internal::{DataOperation, FaultReport};
 use std::collections::BTreeMap;
 
-/// Returns the counts, if the nodes reported any shard. They are undecided if the recovery of one
-/// was not tested.
+/// Returns the counts, if the nodes reported any shard. The finding is unknown if a shard is
+/// `unproven`: it answered no write after the last heal, and the harness did not probe it.
 pub(in crate::checks) fn finding(evidence: &Evidence) -> Option<Finding> {
     let names = evidence.shards.iter().filter_map(|seen| seen.group.clone());
     let mut failovers = BTreeMap::from_iter(names.map(|name| (name, 0)));
@@ -37,7 +37,8 @@ pub(in crate::checks) fn finding(evidence: &Evidence) -> Option<Finding> {
     Some(Check::ReportedGroups.finding(validity, &facts))
 }
 
-/// Counts the confirmed moves during which a confirmed fault stopped or cut off a node.
+/// Counts the confirmed moves of data during which a confirmed fault began to stop or cut off a
+/// node. The nemesis requests those moves, so they are recorded among the faults.
 fn interrupted_moves(evidence: &Evidence) -> usize {
     let model = evidence.plan.cluster.model();
     let faults = || confirmed(&evidence.record.faults);

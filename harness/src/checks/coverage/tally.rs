@@ -16,7 +16,7 @@ pub(super) struct Tally(BTreeMap<Category, Counts>);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Category {
     kind: Kind,
-    /// The workload, in a mix.
+    /// The operation's workload, if the run mixes several.
     workload: Option<&'static str>,
 }
 
@@ -48,7 +48,7 @@ impl Tally {
         sum
     }
 
-    /// Returns the counts of `kind` over all workloads.
+    /// Returns how many operations of `kind` were sent and answered, over all workloads.
     pub(super) fn of(&self, kind: Kind) -> Shortfall {
         let mut total = Shortfall {
             kind,
@@ -65,7 +65,7 @@ impl Tally {
         total
     }
 
-    /// Returns those of `kinds` of which nothing was answered.
+    /// Returns the counts of each of `kinds` that got no answer at all.
     pub(super) fn unanswered(&self, kinds: &[Kind]) -> Vec<Shortfall> {
         let counts = kinds.iter().map(|kind| self.of(*kind));
         counts.filter(|count| count.ok == 0).collect()
@@ -82,14 +82,16 @@ impl Tally {
         });
         let is_starved = |part: &Shortfall| {
             let all = self.of(part.kind);
+            // This is `part.invoked * (all.ok / all.invoked) >= SAMPLE`, without a division.
             part.ok == 0 && part.invoked * all.ok >= SAMPLE * all.invoked
         };
         each.filter(is_starved).collect()
     }
 }
 
-/// Disjoint periods in order of time, each with the operations that lie entirely within it. One
-/// that only overlaps a fault may have taken effect outside it.
+/// Disjoint periods in order of time, each with the operations that lie entirely within it. An
+/// operation that only overlaps a period is not counted, because it may have taken effect while the
+/// period's faults were not active.
 pub(super) struct Periods(pub(super) Vec<(IntervalNs, Tally)>);
 
 impl Periods {
@@ -98,11 +100,14 @@ impl Periods {
         Periods(periods.map(|period| (period, Tally::default())).collect())
     }
 
+    /// Counts `request` in the period that contains it, if one does. In a mix of workloads, `part`
+    /// names the one that sent it.
     pub(super) fn add(&mut self, request: &TimedRequest, part: Option<&'static str>) {
-        let later = self
+        // Only the last period that had begun when the request was sent can contain it.
+        let begun_count = self
             .0
             .partition_point(|((from, _), _)| *from <= request.from);
-        if let Some(((_, to), tally)) = self.0[..later].last_mut()
+        if let Some(((_, to), tally)) = self.0[..begun_count].last_mut()
             && request.to <= *to
         {
             tally.add(request, part);

@@ -12,7 +12,8 @@ use ordeal_nemesis::internal::{FaultReport, takes_out_leader};
 /// The largest factor by which a suggested `--time` exceeds the current one.
 const GROWTH_MAX: u64 = 10;
 
-/// Returns true if waiting for the system left no time for `fault`.
+/// Returns true if `fault` never started because the schedule had used up its time in waits for the
+/// system, such as for elections.
 pub(super) fn is_unstarted(evidence: &Evidence, fault: &FaultReport) -> bool {
     let record = &evidence.record;
     record.interrupted.is_none() && record.unstarted.contains(&fault.planned.id)
@@ -71,9 +72,12 @@ pub(in crate::checks) fn check_failover(evidence: &Evidence) -> Option<Finding> 
         .collect();
 
     let timeout = plan.cluster.election_timeout();
+    // A failover is a leader of the fault's group that the fault did not hit, and that led between
+    // the start of the fault and an election timeout after its end.
     let has_failed_over = faults.iter().any(|(fault, (from, to))| {
         leaders.iter().any(|leader| {
-            // The leader of an unaffected shard proves nothing.
+            // A shard's leader counts only if it took over after the fault began. An earlier one
+            // leads a shard that the fault did not affect.
             let is_new = leader.shard.is_none() || leader.during.start.0 > *from;
             is_new
                 && leader.group(&topology) == group(fault)
@@ -91,6 +95,9 @@ pub(in crate::checks) fn check_failover(evidence: &Evidence) -> Option<Finding> 
         .map(|(_, (from, to))| to.saturating_sub(*from));
     let longest_ms = lengths.max()? / 1_000_000;
     let timeout_ms = millis(timeout);
+    // Suggest the setting that would have allowed a failover. If the schedule does not wait for
+    // elections, its faults were too short. If it waits but no fault lasted an election timeout,
+    // the run lacked time. Otherwise the system needs more than its declared election timeout.
     let remedy = if !plan.injection.timing.await_elections {
         FailoverRemedy::FaultDuration
     } else if longest_ms < timeout_ms {

@@ -9,6 +9,8 @@ use crate::finding::anomaly_kind::AnomalyKind;
 /// appear.
 pub(crate) fn can_explain(root: &AnomalyKind, kind: &AnomalyKind) -> bool {
     match kind {
+        // A loss or a duplicate is a root itself, and neither makes a read return a value that no
+        // successful write had.
         _ if kind.is_loss() => false,
         AnomalyKind::DuplicatedWrite
         | AnomalyKind::ReadOfFailedWrite

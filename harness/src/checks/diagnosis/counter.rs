@@ -35,6 +35,8 @@ pub(super) fn prove<'a>(read: &Operation, on_key: &[&'a Operation]) -> Option<Pr
     }
     required.sort_by_key(|add| add.completed());
 
+    // `excess` is the part of the sum that the optional additions must account for, and `possible`
+    // holds every total that they can have.
     let possible = subset_sums(&optional);
     let excess = sum - required.iter().copied().map(addend).sum::<i128>();
     if possible.contains(&excess) {
@@ -89,6 +91,7 @@ fn addend(addition: &Operation) -> i128 {
     addition.invocation.value.as_i64().unwrap_or(0).into()
 }
 
+/// Returns the sum of each subset of `additions`, including the empty one.
 fn subset_sums(additions: &[&Operation]) -> BTreeSet<i128> {
     let mut sums = BTreeSet::from([0]);
     for addition in additions {

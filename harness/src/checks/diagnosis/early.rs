@@ -1,4 +1,7 @@
 //! Diagnoses a violation during its run, and says what the rest of the run can change.
+//!
+//! A *monitor* checks the history while the run is still in progress. The kind of anomaly that it
+//! finds is provisional, because later operations can show a more specific one.
 
 use super::Diagnosis;
 use super::consequence::can_explain;
@@ -31,12 +34,14 @@ pub(crate) fn early_kinds<E, I: Iterator<Item = Result<Event, E>>>(
 pub(crate) fn may_become(early: &AnomalyKind, last: &AnomalyKind) -> bool {
     use AnomalyKind::*;
 
-    // Only the final reads show a write to be lost or duplicated.
+    // Only the final reads show a write to be lost or duplicated. The early anomaly then becomes a
+    // consequence of that write, and takes its kind.
     let may_follow = (last.is_loss() || *last == DuplicatedWrite) && can_explain(last, early);
+    // A general kind can turn into any specific kind that has it among its side effects.
     let may_be_refined = match early {
         NotLinearizable | NotSequential | NotSerializable => side_effects(last).contains(early),
         WrongSum => side_effects(last).contains(early) || *last == StaleRead,
-        // The value may still be written.
+        // If a client writes the value later, the read turns out to have come before its write.
         ReadOfUnwrittenValue => *last == FutureRead,
         _ => false,
     };

@@ -4,7 +4,8 @@ use super::proof::{Proof, acknowledged, function, had_no_effect};
 use ordeal_workloads::pairing::Operation;
 use serde_json::Value;
 
-/// Finds the grant to another holder that still had the lock when `acquire` completed.
+/// Finds the grant to another holder that still had the lock when `acquire` completed. `on_key` has
+/// all operations on that lock, in order of invocation. The value of each names its holder.
 pub(super) fn prove<'a>(acquire: &Operation, on_key: &[&'a Operation]) -> Option<Proof<'a>> {
     let granted_at = |operation: &Operation| {
         if function(operation) == "acquire" && !had_no_effect(operation) {
@@ -15,6 +16,7 @@ pub(super) fn prove<'a>(acquire: &Operation, on_key: &[&'a Operation]) -> Option
     };
     let acquired_at = granted_at(acquire)?;
 
+    // Even an indeterminate release may have freed the lock, if it began in time.
     let may_have_released = |holder: &Value| {
         let mut releases = on_key
             .iter()

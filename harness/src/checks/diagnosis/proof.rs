@@ -33,7 +33,8 @@ pub(crate) enum Proof<'a> {
 }
 
 impl<'a> Proof<'a> {
-    /// Returns the kind of anomaly that this proves about `observer`.
+    /// Returns the kind of anomaly that this proves about `observer`, the operation with the
+    /// illegal result.
     pub(crate) fn kind(self, observer: &Operation) -> AnomalyKind {
         match self {
             Proof::Stale(_) if function(observer) == "read" => AnomalyKind::StaleRead,
@@ -60,6 +61,7 @@ impl<'a> Proof<'a> {
     }
 }
 
+/// Returns the name of the operation, such as `read`.
 pub(super) fn function(operation: &Operation) -> &str {
     &operation.invocation.f
 }

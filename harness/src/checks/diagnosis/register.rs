@@ -1,4 +1,7 @@
 //! Proves that an operation on a register observed a stale value, or one that was never written.
+//!
+//! The *sources* of a value are the writes that can have produced it. The *witnesses* are the
+//! operations that the checker has named in the anomaly.
 
 use super::proof::{Proof, acknowledged, function, had_no_effect};
 use ordeal_checker::history::Time;
@@ -93,24 +96,26 @@ fn prove_stale<'a>(
     witnesses: &[&Operation],
     on_key: &[&'a Operation],
 ) -> Option<Proof<'a>> {
-    // An indeterminate write of the value can take effect at any later time, unless it is the only
-    // write of that value and an operation has already observed it.
     let is_unique = sources.len() == 1 && !value.is_null();
     let has_observed = |operation: &&Operation| is_unique && observed(operation) == Some(value);
+
+    // Find the time by which each source had taken effect. An indeterminate write has no such time,
+    // which rules out a proof, unless it is the only source and an operation has observed its
+    // value.
     let first_seen = on_key
         .iter()
         .copied()
         .filter(has_observed)
         .filter_map(acknowledged)
         .min();
-    let completions = sources
+    let effective_by = sources
         .iter()
         .map(|source| acknowledged(source).into_iter().chain(first_seen).min());
-    let completions: Option<Vec<Time>> = completions.collect();
+    let effective_by: Vec<Time> = effective_by.collect::<Option<_>>()?;
 
     // All sources had taken effect by this time. It is `None` for the initial value, which makes
     // every write newer.
-    let sources_end = completions?.into_iter().max();
+    let sources_end = effective_by.into_iter().max();
     let is_newer = |write: &Operation| Some(write.invoked()) > sources_end;
     let precedes =
         |operation: &&Operation| acknowledged(operation).is_some_and(|at| at < read.invoked());
@@ -124,21 +129,8 @@ fn prove_stale<'a>(
     };
 
     // The indirect proof is an earlier operation that observed a newer value.
-    let sources_start = sources.iter().map(|source| source.invoked()).min();
-    let saw_newer = |observer: &&Operation| {
-        let other = observed(observer).filter(|seen| !seen.is_null() && *seen != value);
-        let mut writes = other
-            .map(|seen| writes_of(seen, on_key))
-            .unwrap_or_default();
-        writes.retain(|write| !had_no_effect(write));
-        let had_begun = |write: &&Operation| Some(write.invoked()) <= observer.completed();
-        let is_older =
-            |write: &&Operation| acknowledged(write).is_some_and(|at| Some(at) < sources_start);
-        // Concurrent writes are ordered by the reads: the value that is seen later is the newer.
-        let is_seen_later = is_newer(observer) && !writes.iter().all(is_older);
-        writes.iter().any(had_begun)
-            && (is_seen_later || writes.iter().all(|write| is_newer(write)))
-    };
+    let saw_newer =
+        |observer: &&Operation| saw_newer_value(observer, value, sources, sources_end, on_key);
 
     // `false` sorts first, so a write among the witnesses is preferred.
     let write = earlier()
@@ -146,11 +138,38 @@ fn prove_stale<'a>(
         .min_by_key(|write| !witnesses.contains(write));
     let newer = write.or_else(|| earlier().find(saw_newer));
 
+    // If the register held the value only once, two compare-and-sets cannot both have replaced it.
     let is_only_initial = sources.is_empty() && value.is_null();
     if newer.is_none() && (is_unique || is_only_initial) {
         return earlier_swap(read, on_key).map(Proof::Stale);
     }
     newer.map(Proof::Stale)
+}
+
+/// Returns true if `observer` saw a value that is newer than `value`, whose `sources` had all taken
+/// effect by `sources_end`.
+fn saw_newer_value(
+    observer: &Operation,
+    value: &Value,
+    sources: &[&Operation],
+    sources_end: Option<Time>,
+    on_key: &[&Operation],
+) -> bool {
+    let Some(seen) = observed(observer).filter(|seen| !seen.is_null() && *seen != value) else {
+        return false;
+    };
+    let mut writes = writes_of(seen, on_key);
+    writes.retain(|write| !had_no_effect(write));
+
+    let sources_start = sources.iter().map(|source| source.invoked()).min();
+    let is_newer = |operation: &Operation| Some(operation.invoked()) > sources_end;
+    let is_older =
+        |write: &&Operation| acknowledged(write).is_some_and(|at| Some(at) < sources_start);
+    let had_begun = |write: &&Operation| Some(write.invoked()) <= observer.completed();
+
+    // Concurrent writes are ordered by the reads: the value that is seen later is the newer.
+    let is_seen_later = is_newer(observer) && !writes.iter().all(is_older);
+    writes.iter().any(had_begun) && (is_seen_later || writes.iter().all(|write| is_newer(write)))
 }
 
 /// Returns a compare-and-set that replaced the same value as `swap`, and completed first. A value
@@ -179,6 +198,7 @@ pub(super) fn fits_rollback(stale: &Operation, newer: &Operation, on_key: &[Oper
         return false;
     };
 
+    // The missed value, and every value that a chain of compare-and-sets derived from it.
     let mut lineage = vec![value];
     for swap in on_key.iter().filter(|other| function(other) == "cas") {
         if observed(swap).is_some_and(|old| lineage.contains(&old)) {

@@ -66,7 +66,8 @@ impl Subject {
         }
     }
 
-    /// Adds the keys to which `invocation` writes the elements. Some checks do not name them.
+    /// If no key is known yet, adds the first key to which `invocation` writes one of the elements.
+    /// Some checks name only the elements.
     pub(crate) fn add_keys_of(&mut self, invocation: &Event) {
         for (key, element) in written_elements(invocation) {
             if self.keys.is_empty() && !key.is_null() && self.elements.contains(element) {
@@ -91,10 +92,12 @@ pub(crate) fn written_elements(invocation: &Event) -> Vec<(&Value, &Value)> {
     let key = invocation.key.as_ref().unwrap_or(&Value::Null);
     match (invocation.f.as_str(), &invocation.value) {
         ("txn", Value::Array(steps)) => {
+            // Each step is `[function, key, value]`, and the function `r` is a read.
             let writes = steps.iter().filter(|step| step[0] != "r");
             writes.map(|step| (&step[1], &step[2])).collect()
         }
         ("add" | "add-once" | "enqueue" | "send" | "write", element) => vec![(key, element)],
+        // The argument is `[expected, new]`.
         ("cas", values) => vec![(key, &values[1])],
         _ => Vec::new(),
     }

@@ -1,4 +1,8 @@
 //! Decides whether a wrong final sum is a loss or a duplicate.
+//!
+//! The workload's check stores the *suspects* in the anomaly's details: the writes whose loss or
+//! repetition would account for the difference. The types here deserialize only the parts of those
+//! details that the decision needs.
 
 use crate::finding::anomaly_kind::AnomalyKind;
 use ordeal_checker::finding::Anomaly;
@@ -13,11 +17,13 @@ pub(super) fn kind(anomaly: &Anomaly) -> Option<AnomalyKind> {
     }
 }
 
+/// The details of an anomaly for which the check has found suspects.
 #[derive(Deserialize)]
 struct WithSuspects {
     suspects: Suspects,
 }
 
+/// The details of any wrong sum, of which only the wrong read is needed.
 #[derive(Deserialize)]
 struct WithRead {
     read: WrongRead,
@@ -32,12 +38,14 @@ struct WrongRead {
 #[derive(Deserialize)]
 #[serde(tag = "type", rename_all = "snake_case")]
 enum Suspects {
+    /// Sets of writes that may be missing, and sets that may have been applied twice.
     Candidates {
         missing: Candidates,
         duplicated: Candidates,
         #[serde(default)]
         duplicated_indeterminate: Vec<IgnoredAny>,
     },
+    /// A run of consecutive writes is missing.
     Consecutive,
 }
 

@@ -1,4 +1,8 @@
 //! Finds the acknowledged writes that are like a lost one, but survived.
+//!
+//! Two writes are alike if they have the same function and the same *class*, which is their
+//! workload within a mix. A power loss drops only the latest writes, so a survivor between a lost
+//! write and a power loss shows that the power loss is not to blame.
 
 use crate::checks::diagnosis::Diagnosis;
 use ordeal_checker::history::{Event, Time};
@@ -18,8 +22,9 @@ pub(super) struct Survivors {
 
 #[derive(Default)]
 struct Writes {
+    /// Whether a check has found one of these writes to be lost.
     has_loss: bool,
-    /// Those that no check has found to be lost.
+    /// The writes that no check has found to be lost.
     others: Vec<Write>,
 }
 
@@ -42,7 +47,10 @@ impl Survivors {
     /// Records `operation`, which has a `class` if it is a write.
     pub(super) fn observe(&mut self, operation: &Operation, class: Option<&'static str>) {
         let invocation = &operation.invocation;
-        let Some(completion) = operation.success().filter(|_| !self.lost.is_empty()) else {
+        if self.lost.is_empty() {
+            return;
+        }
+        let Some(completion) = operation.success() else {
             return;
         };
         if operation.is_final() {
@@ -68,7 +76,9 @@ impl Survivors {
     pub(super) fn finish(self) -> Vec<(Time, Time)> {
         let alike = self.alike.into_values().filter(|writes| writes.has_loss);
 
-        // The checks cannot tell whether a write was lost before another one replaced it.
+        // The checks cannot tell whether a write was lost before another one replaced it. So a
+        // write that replaces a whole value is a certain survivor only if a final read returned
+        // that value.
         let is_visible = |value: &String| self.final_values.contains(value);
         let survivors = (alike.flat_map(|writes| writes.others))
             .filter(|write| write.replacement.as_ref().is_none_or(is_visible));
@@ -79,6 +89,7 @@ impl Survivors {
     }
 }
 
+/// Returns the key and the new value, if `invocation` replaces the whole value of a key.
 fn replacement(invocation: &Event) -> Option<String> {
     let value = match invocation.f.as_str() {
         "write" => &invocation.value,
