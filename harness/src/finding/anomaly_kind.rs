@@ -143,7 +143,8 @@ static KINDS: &[Row] = {
     ]
 };
 
-/// The suffixes with which Elle's names state the order that a cycle needs.
+/// The suffixes of the names that Elle, Jepsen's transaction checker, gives to a cycle that exists
+/// only with the process order or the real-time order. Other names are looked up without them.
 const ORDER_SUFFIXES: [&str; 2] = ["-process", "-realtime"];
 
 impl AnomalyKind {

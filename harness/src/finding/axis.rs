@@ -7,11 +7,17 @@ use std::fmt;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Axis {
+    /// Whether the history satisfies the workload's consistency model.
     Consistency,
+    /// Whether every acknowledged write survived.
     Durability,
+    /// Whether the cluster recovered, without crashes.
     Progress,
+    /// Whether the run tested what it planned to test.
     Coverage,
+    /// Whether the nodes' logs, assertions and state digests show no violation.
     Assertions,
+    /// Whether the protocol steps that the nodes report satisfy Raft's invariants.
     Trace,
 }
 

@@ -12,7 +12,7 @@ use ordeal_checker::history::Time;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
-/// The variants of facts that the harness tells apart.
+/// The values of the field `type` in `details` for which this file tests.
 #[derive(PartialEq, Deserialize)]
 #[serde(tag = "type", rename_all = "snake_case")]
 enum Variant {
@@ -22,19 +22,21 @@ enum Variant {
     Skipped,
 }
 
+/// Any facts that have a `time`.
 #[derive(Deserialize)]
 struct Timed {
     time: Time,
 }
 
-/// An operation that a search for an order names.
+/// An operation that the checker names after its search for a legal order of operations has failed.
 #[derive(Deserialize)]
 struct Cited {
     /// The index of its invocation.
     event: u64,
 }
 
-/// Returns true if `finding` is about a component of a mix that had too few requests to be checked.
+/// Returns true if `finding` is about one workload of a mix, which had too few requests to be
+/// checked.
 pub(crate) fn has_too_few_requests(finding: &Finding) -> bool {
     finding.details.get() == Some(Variant::TooFewRequests)
 }
@@ -106,7 +108,8 @@ pub(crate) fn blamed_count(anomaly: &Anomaly) -> usize {
     fields.map_or(0, |fields| fields.repair.operations.len())
 }
 
-/// Returns true if a search for an order found `anomaly`, and so lists the operations that blocked.
+/// Returns true if `anomaly` comes from a failed search for a legal order. Its details then list
+/// the `blocked` operations, which the search could not place next.
 pub(crate) fn is_from_search(anomaly: &Anomaly) -> bool {
     #[derive(Deserialize)]
     struct Fields {

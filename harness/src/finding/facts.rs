@@ -50,7 +50,8 @@ use ordeal_nemesis::Node;
 use ordeal_nemesis::internal::{Denial, FaultReport};
 use serde::{Deserialize, Serialize};
 
-/// The result of the `denied_calls` check, which exists only if the relay refused a call.
+/// The result of the `denied_calls` check, which exists only if the sandbox without namespaces
+/// refused a node's socket call.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct DeniedCalls {
     pub(crate) denials: Vec<Denial>,
@@ -93,7 +94,8 @@ pub(crate) struct Convergence {
     pub(crate) differing_reads: usize,
 }
 
-/// The violations that a loss window permits.
+/// The violations that a loss window permits. That is the time around a failure in which the target
+/// may roll back what it has acknowledged.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub(crate) struct PermittedLosses {
     pub(crate) window_ms: u64,

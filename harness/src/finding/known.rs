@@ -1,4 +1,9 @@
 //! Known findings: the entries of a `known.toml`, and the findings that each of them covers.
+//!
+//! An *entry* describes a bug that the user has accepted, so that it no longer fails a run. It
+//! *covers* an occurrence of a violation if their *symptoms*, the kind and the message, are equal
+//! and its other keys match too. A *candidate* is a fault that was in effect when the violation
+//! came about.
 
 mod date;
 mod file;
@@ -26,7 +31,8 @@ use std::fmt;
 /// The value of `cause` that covers findings without a candidate fault.
 const NO_CAUSE: &str = "none";
 
-/// The share of two messages that must agree for one to be a near miss of the other.
+/// The similarity, from 0 to 1, at which a report points out that an entry's message nearly matches
+/// that of a finding.
 const SIMILARITY_MIN: f64 = 0.6;
 
 /// One `[[finding]]` table. A key that is absent does not narrow the entry.
@@ -181,6 +187,7 @@ impl KnownEntry {
         // A node counts as cut off only if that was proved. Older verdicts do not record it.
         let is_cut_off = traits.cut_off == Some(true);
 
+        // Each row has a key, the values that the entry allows, and those of the occurrence.
         let keys = [
             (
                 "workload",
@@ -233,13 +240,15 @@ impl KnownEntry {
             && (self.has_message(signature) || self.has_former_message(signature))
     }
 
+    /// Returns true if the entry has no message, or one that matches that of `signature`.
     fn has_message(&self, signature: &Signature) -> bool {
         let message = signature.message.as_deref().unwrap_or_default();
         (self.message.iter()).all(|pattern| matches_wildcards(message, &identifying_part(pattern)))
     }
 
-    /// Returns true if the entry has the message that version 0.1.1 gave the finding. An entry that
-    /// names a function is newer.
+    /// Returns true if the entry has the message that version 0.1.1 gave the finding, so that old
+    /// entries keep working. That version's messages named no function, so an entry that does is
+    /// newer.
     fn has_former_message(&self, signature: &Signature) -> bool {
         let former = signature.remarks.former_message.as_ref();
         former

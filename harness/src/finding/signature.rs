@@ -1,4 +1,7 @@
 //! The identity of a finding, which is the same in every run and build that has it.
+//!
+//! Version 0.1.1 derived messages by other rules. A signature also keeps that *former* message, so
+//! that the files which that version wrote still match.
 
 mod mask;
 
@@ -17,7 +20,8 @@ use std::fmt;
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Signature {
     pub(crate) kind: AnomalyKind,
-    /// The [`masked`] crash message, log line or assertion, if the node itself reported the error.
+    /// The crash message, log line or assertion, if the node itself reported the error. It is
+    /// [`masked`]: its numbers and other details of the run are replaced.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) message: Option<String>,
     /// The workload whose check found the violation, if a workload's check did.
@@ -99,6 +103,8 @@ impl Signature {
         let guess = line.unwrap_or(&exit.status);
 
         let report = exit.panic.as_deref();
+        // Version 0.1.1 did not append the function to a report. For the formats of reports that it
+        // did not recognize, it used the guess.
         let former = match report {
             Some(report) if !is_recent_format(report) => split_function(report).0,
             _ => guess.to_owned(),

@@ -1,4 +1,7 @@
 //! Facts about a first illegal result that can tell two bugs with the same symptom apart.
+//!
+//! For example, a stale read from a follower and one from a cut-off leader are different bugs. An
+//! *incident* is the first illegal result of one object, such as a key.
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -17,6 +20,7 @@ pub(crate) struct Traits {
     pub(crate) cut_off: Option<bool>,
 }
 
+/// The role of the node that answered an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Responder {

@@ -1,4 +1,8 @@
 //! The facts of the checks on evidence from inside the nodes: logs, SDK assertions and digests.
+//!
+//! SDK assertions and test commands follow the conventions of Antithesis. Test commands are
+//! programs of the target that replace ordeal's clients, and *drivers* are those that generate
+//! load. A *template* is a set of test commands, of which a run uses one.
 
 use super::events::NodeEvent;
 use ordeal_checker::history::Time;
@@ -58,6 +62,7 @@ pub(crate) struct CommandCounts {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(tag = "type", rename_all = "snake_case")]
 pub(crate) enum WithoutHistory {
+    /// The target has test commands instead of a client.
     NotChecked,
     /// The user asked for a run without clients.
     NoWorkload,

@@ -1,4 +1,7 @@
 //! The reasons why a failure near a clock fault may not be the target's.
+//!
+//! A clock fault skews a node's wall clock, and its heal resets that clock. Both can affect a
+//! correct process in ways that leave its failure undecided.
 
 use super::FaultRef;
 use ordeal_nemesis::Node;
@@ -20,11 +23,13 @@ pub(crate) struct ClockDoubt {
     pub(crate) cause: ClockCause,
 }
 
+/// The effect of a clock fault that may have caused the failure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(tag = "type", rename_all = "snake_case")]
 pub(crate) enum ClockCause {
-    /// The node used an interface that the skew does not reach.
+    /// The node used a time interface that the skew does not reach, and so saw two wall clocks.
     Untranslated { interface: TimeInterface },
-    /// The heal stepped the clock back while the node had wall-clock waits.
+    /// The heal stepped the clock back while the node was waiting for a wall-clock time, which
+    /// prolonged that wait.
     BackwardStep,
 }

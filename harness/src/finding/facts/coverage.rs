@@ -20,7 +20,7 @@ pub(crate) struct FaultCoverage {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ShortTime {
     pub(crate) unstarted: usize,
-    /// The main phase in which this system would get through as many faults as were planned.
+    /// The `--time`, in seconds, in which this system would get through all planned faults.
     pub(crate) suggested_s: u64,
 }
 
@@ -35,7 +35,8 @@ pub(crate) struct NoFailover {
     pub(crate) remedy: FailoverRemedy,
 }
 
-/// The result of the `failover` check in a default run, which is reported only if it had none.
+/// The result of the `failover` check in a default run. It is reported only if no node that holds
+/// data took over from a leader.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(tag = "type", rename = "data_nodes")]
 pub(crate) struct NoDataFailover {
@@ -173,23 +174,24 @@ pub(crate) struct ClusterActivity {
 pub(crate) struct ShardCoverage {
     /// The number of failovers of each shard.
     pub(crate) failovers: BTreeMap<String, u64>,
+    /// The number of moves of data during which a fault stopped or cut off a node.
     pub(crate) interrupted_moves: usize,
     /// The shards whose recovery was not tested.
     pub(crate) unproven: Vec<String>,
 }
 
-/// The operations that met no fault.
+/// The operations that ran while no fault was in effect.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Baseline {
     pub(crate) operations: u64,
-    /// Those that neither succeeded nor were declined.
+    /// The number that neither succeeded nor were declined by a working node.
     pub(crate) failed: u64,
-    /// Those of them that lasted until their timeout.
+    /// The number of the `failed` operations that lasted until their timeout.
     pub(crate) timed_out: u64,
 }
 
 impl Baseline {
-    /// Its key in the statistics of the `operations` check.
+    /// The key under which the statistics of the `operations` check store these counts.
     pub(crate) const STATISTIC: &str = "without_faults";
 
     pub(crate) fn have_most_failed(self) -> bool {
@@ -221,7 +223,8 @@ pub(crate) enum ScenarioOutcome {
     },
 }
 
-/// The crash points that the nodes passed.
+/// The crash points that the nodes passed. A crash point is the moment just before or after a
+/// certain disk operation, at which a fault can be triggered.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct CrashPointCoverage {
     pub(crate) points: Vec<TestedPoint>,
@@ -237,7 +240,8 @@ pub(crate) struct TestedPoint {
     pub(crate) faults: Vec<u32>,
 }
 
-/// The outcome of the steps between recovery and the final reads.
+/// The outcome of the closing steps, which run between recovery and the final reads. They rotate
+/// the leadership and restart all nodes, to expose the state of every replica.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Closing {
     /// The nodes that led in turn.

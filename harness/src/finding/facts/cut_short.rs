@@ -1,4 +1,7 @@
-//! The facts on a run that its time cut short.
+//! The facts on a run that `--time` or `--limit` ended before it had tested its whole plan.
+//!
+//! A *round* is one attempt at a fault situation, and an *episode* repeats one situation in several
+//! rounds. A round *counts* if its main faults were confirmed and clients got answers.
 
 use serde::{Deserialize, Serialize};
 
@@ -18,7 +21,9 @@ pub(crate) struct CutShort {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Cutoff {
+    /// `--time`, which covers only the faults.
     Time,
+    /// `--limit`, which covers the whole command.
     Limit,
 }
 

@@ -1,4 +1,7 @@
 //! The facts of the checks on episodes.
+//!
+//! An *episode* is a part of a run that repeats one fault situation, its *theme*, in *rounds*. A
+//! round *counts* if its main faults were confirmed and clients got answers around them.
 
 use super::{FaultRef, Overload};
 use ordeal_checker::history::Time;
@@ -29,7 +32,8 @@ pub(crate) struct EpisodeCoverage {
     pub(crate) steered_elections: Option<SteeredElections>,
 }
 
-/// The number of steered elections with each [`ElectionResult`].
+/// The number of steered elections with each [`ElectionResult`]. In a steered election, an `elect`
+/// step tries to make a chosen node the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct SteeredElections {
     pub(crate) won: usize,
@@ -69,6 +73,7 @@ impl EpisodeCoverage {
         let begun = self.episodes.iter().filter(|episode| episode.rounds > 0);
         let mut seen = BTreeSet::from_iter(begun.map(|episode| &*episode.theme));
         let themes = self.episodes.iter().map(|episode| &*episode.theme);
+        // `insert` returns false for a theme that has begun, or that is already listed.
         themes.filter(|theme| seen.insert(theme)).collect()
     }
 
@@ -99,7 +104,7 @@ pub(crate) struct EpisodeOutage {
     pub(crate) time: Time,
     pub(crate) duration_ms: u64,
     pub(crate) faults: Vec<FaultRef>,
-    /// The overload that makes it inconclusive.
+    /// The machine's overload, if that makes the outage inconclusive.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) overload: Option<Overload>,
 }

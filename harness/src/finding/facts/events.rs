@@ -1,4 +1,7 @@
 //! `events.jsonl`: the evidence from inside the nodes.
+//!
+//! Assertions and test commands follow the conventions of Antithesis. A test command is a program
+//! of the target that generates load or checks its state, and a *template* is a set of them.
 
 use ordeal_checker::history::Time;
 use ordeal_nemesis::Node;
@@ -78,6 +81,7 @@ pub(crate) enum CommandKind {
 }
 
 impl CommandKind {
+    /// Returns true if commands of this kind generate the load.
     pub(crate) fn is_driver(self) -> bool {
         matches!(self, Self::Parallel | Self::Serial | Self::Singleton)
     }
@@ -91,7 +95,7 @@ impl CommandKind {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "outcome", rename_all = "snake_case")]
 pub(crate) enum CommandOutcome {
-    /// It belongs to the run's template.
+    /// The command was found in the run's template. This is recorded even if it never runs.
     Found,
     Succeeded,
     Failed {
@@ -112,8 +116,8 @@ pub(crate) struct Assertion {
     /// False if the record only declares that the assertion exists.
     pub(crate) hit: bool,
     pub(crate) condition: bool,
-    /// Whether the property is meant to be reached. A reachability assertion that is not is an
-    /// `unreachable`.
+    /// Whether the property is meant to be reached. If this is false for a reachability assertion,
+    /// the assertion is an `unreachable`, which fails when it is reached.
     pub(crate) must_hit: bool,
     #[serde(default)]
     pub(crate) location: Option<SourceLocation>,

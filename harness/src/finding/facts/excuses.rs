@@ -1,4 +1,7 @@
 //! The excuses that a verdict has applied.
+//!
+//! An excuse is a rule by which a failure does not count against the target, such as an exit after
+//! a disk error. `checks/excuses.rs` has the table of all excuses.
 
 use super::FaultRef;
 use ordeal_checker::history::Time;
@@ -29,7 +32,7 @@ pub(crate) struct AppliedExcuse {
 pub(crate) enum Effect {
     /// The run can still be valid.
     Excused,
-    /// The run can be neither valid nor, for this reason, violated.
+    /// The failure is not a violation, but the run cannot be valid either.
     Undecided,
 }
 

@@ -1,4 +1,8 @@
-//! What went wrong in a run: each damaged object once, and grouped by its symptom.
+//! What went wrong in a run, in the form that reports show.
+//!
+//! One bug often causes many anomalies on the same *object*, such as a key. An [`Incident`] is the
+//! first of them, and counts the others as its consequences. A [`Group`] holds the incidents with
+//! the same *symptom*, such as a lost write.
 
 use crate::finding::anomaly_kind::AnomalyKind;
 use crate::finding::axis::Axis;
@@ -58,15 +62,17 @@ pub(crate) struct Incident {
     /// What went wrong. Older versions did not store it, so use [`Incident::anomaly_kind`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) symptom: Option<AnomalyKind>,
-    /// The workload whose check found it. In a mix, that is a component.
+    /// The workload whose check found the incident. In a mix of workloads, it is one of the parts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) workload: Option<String>,
-    /// The anomaly that shows it: the index of its finding in the axis, and its index there.
+    /// The anomaly that shows the incident: the index of its finding in the axis, and its index in
+    /// that finding.
     pub(crate) example: (usize, usize),
     /// Whether `example` only follows from a lost or duplicated write, which gives the symptom.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_consequence: bool,
-    /// Whether the symptom is no loss, but depends on a write that no other node has shown since.
+    /// Whether a lost write would explain the incident, although its symptom is another one: it
+    /// involves a write that no other node has returned since.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) fits_loss: bool,
     /// The number of the object's other anomalies.
@@ -86,9 +92,11 @@ pub(crate) struct Incident {
     /// The only candidate that evidence ties to the incident.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) cause: Option<Cause>,
-    /// The ids of the faults that a shrink has proved necessary. It is empty if none is.
+    /// The ids of the faults that `ordeal shrink` has proved necessary, by repeating the run
+    /// without each. The list is empty if no fault is necessary.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) necessary: Option<Vec<u32>>,
+    /// Further facts that can tell two bugs with the same symptom apart.
     #[serde(default, skip_serializing_if = "Traits::is_empty")]
     pub(crate) traits: Traits,
     /// The sentence with which the run's report states the incident, if it does.
@@ -143,7 +151,7 @@ pub(crate) struct Cause {
 pub(crate) enum Link {
     /// A node answered one of the operations while the fault cut it off from the majority.
     AnsweredAlone,
-    /// It destroyed the latest writes, or data in a file that the failing node names.
+    /// The fault destroyed the latest writes, or data in a file that the failing node names.
     Destroyed,
     /// The rank that an older version gave its guess.
     #[serde(untagged)]

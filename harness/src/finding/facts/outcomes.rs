@@ -13,7 +13,8 @@ pub(crate) struct Outcomes {
     pub(crate) errors: Vec<FrequentError>,
 }
 
-/// The number of completions of each type.
+/// The number of operations that succeeded (`ok`), definitely had no effect (`fail`), or are
+/// indeterminate (`info`).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct OutcomeCount {
     pub(crate) ok: u64,
@@ -24,6 +25,7 @@ pub(crate) struct OutcomeCount {
 /// The errors of one function whose messages differ only in their numbers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct FrequentError {
+    /// The name of the function, such as `read`.
     pub(crate) f: String,
     pub(crate) outcome: EventKind,
     pub(crate) code: String,

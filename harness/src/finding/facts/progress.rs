@@ -1,4 +1,7 @@
 //! The facts of the progress checks: recovery, node crashes and scenario expectations.
+//!
+//! The *bound* is the time after the last heal within which each node must serve again. The *probe*
+//! is a write and a read that the harness sends to each node at the end of a run.
 
 use super::{FailedStep, Overload, Unhealed};
 use ordeal_checker::history::{EventError, Time};
@@ -235,7 +238,7 @@ pub(crate) struct Stall {
     pub(crate) node: Node,
     pub(crate) time: Time,
     pub(crate) duration_ms: u64,
-    /// Whether it still answered reads.
+    /// Whether only writes stalled, so that the node may still have answered reads.
     pub(crate) is_of_writes: bool,
 }
 

@@ -1,5 +1,7 @@
 //! The facts of the trace check, which tests the nodes' protocol events for violations of Raft's
 //! invariants.
+//!
+//! A protocol event is a step that a node reports about itself, such as a vote or a commit.
 
 use ordeal_checker::history::Time;
 use ordeal_checker::protocol::{Invariant, Kind, Need, Situation, Violation};
@@ -15,11 +17,12 @@ pub(crate) struct TraceSummary {
     /// The number of log entries applied, summed over all nodes.
     pub(crate) applied: u64,
     pub(crate) safety_violations: usize,
-    /// Always 0, since events show only safety. The key is released.
+    /// Always 0, since events show only safety. The field stays because released formats have it.
     pub(crate) liveness_violations: usize,
     /// The number of events of each kind.
     pub(crate) events: BTreeMap<Kind, u64>,
-    /// The invariants that were skipped, each with kinds and fields that would enable it.
+    /// The invariants that were skipped, each with the kinds and fields of events that the nodes
+    /// would have to report for it.
     pub(crate) skipped: BTreeMap<Invariant, Vec<Need>>,
     /// How often each dangerous situation was reached, if the events can show it.
     pub(crate) situations: BTreeMap<Situation, u64>,
@@ -27,7 +30,8 @@ pub(crate) struct TraceSummary {
     pub(crate) consequences: Vec<Invariant>,
     /// The invariants that were violated only because a member's data was destroyed.
     pub(crate) excused: Vec<Invariant>,
-    /// Those for which the events cannot show whether that is the reason.
+    /// The violated invariants for which the events cannot show whether destroyed data is the
+    /// reason.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) in_doubt: Vec<Invariant>,
     #[serde(flatten)]
@@ -70,7 +74,7 @@ pub(crate) struct TraceViolation {
     pub(crate) class: InvariantClass,
     /// The line of that step.
     pub(crate) line: u64,
-    /// What its member did, phrased to follow the member's name.
+    /// What the Raft member did in that step, phrased to follow the member's name.
     pub(crate) detail: String,
     /// The time at which a run read that line.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -86,7 +90,7 @@ pub(crate) enum InvariantClass {
     Safety,
 }
 
-/// The part of a [`TraceSummary`] that campaigns add up.
+/// The part of a [`TraceSummary`] that a campaign, a series of many runs, adds up.
 #[derive(Debug, Default, Deserialize)]
 pub(crate) struct ReachedSituations {
     pub(crate) situations: BTreeMap<String, u64>,

@@ -20,6 +20,7 @@ impl FromStr for Date {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
+        // `humantime` parses only timestamps, so validate the date as its midnight.
         match humantime::parse_rfc3339(&format!("{text}T00:00:00Z")) {
             Ok(_) if !text.contains('T') => Ok(Date(text.to_owned())),
             _ => Err(format!(

@@ -1,4 +1,6 @@
 //! Reads a `known.toml`, and appends entries to its text without changing the rest.
+//!
+//! The file lists the bugs that the user has accepted, one *entry* for each.
 
 use super::{Date, KnownEntry, ValidNames};
 use crate::config::toml_file;
@@ -26,6 +28,7 @@ pub(crate) struct KnownFile {
     pub(crate) entries: Vec<KnownEntry>,
 }
 
+/// The file's TOML structure: an array of `[[finding]]` tables.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Tables {
@@ -87,6 +90,7 @@ impl KnownFile {
         for (number, entry) in (1..).zip(&self.entries) {
             let doubts = match &entry.target {
                 Some(name) if name == target => entry.doubts(names, today),
+                // An entry for another existing target is no mistake.
                 Some(name) if names.targets.contains(name) => continue,
                 Some(name) => vec![format!("it is for {name:?}, but the target is {target:?}")],
                 None => entry.doubts(names, today),
@@ -101,6 +105,7 @@ impl KnownFile {
     }
 }
 
+/// Reads the file at `path`, unless it has [`BYTES_MAX`] bytes or more.
 fn read_text(path: &Path) -> io::Result<String> {
     let mut text = String::new();
     let mut file = File::open(path)?.take(BYTES_MAX);

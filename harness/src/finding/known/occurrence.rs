@@ -1,18 +1,22 @@
-//! The facts about one violation with which the entries of known findings are compared.
+//! The facts about one violation, which are compared with the user's list of accepted bugs.
 
 use crate::finding::signature::Signature;
 use crate::finding::traits::Traits;
 use ordeal_checker::history::Time;
 
-/// One incident, or one error that a node reported.
+/// One violation: the first illegal result of an object, or a failure or an error of a node.
 #[derive(Clone, Debug)]
 pub(crate) struct Occurrence {
+    /// The identity of the violation across runs.
     pub(crate) signature: Signature,
     pub(crate) time: Option<Time>,
+    /// Further facts that can tell two bugs with the same signature apart.
     pub(crate) traits: Traits,
-    /// Whether it depends on a write that no other node has shown since.
+    /// Whether a lost write would explain the violation: it involves a write that no other node has
+    /// returned since.
     pub(crate) fits_loss: bool,
-    /// The class of its cause, or else those of its candidates.
+    /// The class of the fault that is proven to be the cause, or else the classes of all faults
+    /// that were in effect when the violation came about.
     pub(crate) fault_classes: Vec<String>,
 }
 

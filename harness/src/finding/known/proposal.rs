@@ -1,16 +1,17 @@
-//! Proposes the narrowest entries that cover the findings of some runs, and that other seeds will
-//! not outgrow.
+//! Proposes entries for `known.toml`, the user's list of accepted bugs. An entry should be as
+//! narrow as possible, but still cover its bug in runs with other seeds.
 //!
-//! Across seeds, the parts of a bug's signature behave differently:
+//! Across seeds, the facts about a bug behave differently:
 //!
-//! - The kind and the message stay the same, so an entry has them.
+//! - The kind and the message, together called the *symptom*, stay the same, so an entry has them.
 //! - The cause varies, because many faults can trigger one bug.
 //! - The workload varies, because each seed pairs the workloads with other faults. An entry names
 //!   it only if no other workload seems able to show the bug.
-//! - A trait of an illegal result stays the same for some bugs. An entry has it if enough incidents
-//!   agree on it. A lost or duplicated write is only a victim, and the next may be of another sort.
-//! - A bug that lets a cut-off node answer also shows under delays and pauses. Any other bug never
-//!   lets one answer, so an entry can exclude that, but not require it.
+//! - The *traits*, such as the type of the operation, stay the same for some bugs. An entry has a
+//!   trait if enough occurrences agree on it. That excludes lost and duplicated writes: such a
+//!   write is only the bug's victim, and the next victim may be of another type.
+//! - A bug that lets a cut-off node answer also shows under delays and pauses, so an entry never
+//!   requires such an answer. Other bugs never cause one, so an entry may rule it out.
 
 use super::KnownEntry;
 use crate::finding::anomaly_kind::AnomalyKind;
@@ -19,7 +20,8 @@ use crate::finding::traits::Traits;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The number of runs that must all show a symptom in the same workload of a mix, before it counts
-/// as a property of that workload. If only half of all runs did, five would agree by 3% chance.
+/// as a property of that workload. If each run picked that workload with a probability of one half,
+/// five would all do so in only 3% of the cases.
 const AGREEING_RUNS_MIN: usize = 5;
 
 /// The number of incidents that must share a trait, before it counts as a property of their bug.
@@ -86,10 +88,12 @@ fn stable_workloads(alike: &[&Observed]) -> Vec<String> {
     let workloads = alike
         .iter()
         .map(|observation| observation.signature.workload.clone());
+    // A finding without a workload, such as a crash, cannot be confined to any.
     let Some(workloads) = workloads.collect::<Option<BTreeSet<String>>>() else {
         return Vec::new();
     };
     let runs = BTreeSet::from_iter(alike.iter().map(|observation| observation.run));
+    // Runs with a single workload say nothing about the others, so the entry stays narrow.
     let had_no_choice = alike.iter().all(|observation| !observation.is_mix);
     let runs_agree = workloads.len() == 1 && runs.len() >= AGREEING_RUNS_MIN;
     if had_no_choice || runs_agree {

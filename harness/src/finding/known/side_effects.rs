@@ -1,7 +1,8 @@
-//! The kinds as which one bug also appears, depending on the workload that meets it.
+//! The *side effects* of a bug: the other kinds of anomaly that it can cause, depending on the
+//! workload. An accepted bug can be declared to cover them.
 //!
-//! A lost write is a stale read in a register, and a denied release in a lock. Which of these a run
-//! shows differs between seeds. The relation has a direction: a stale read loses nothing.
+//! For example, a lost write appears as a stale read in a register, and as a denied release in a
+//! lock. The relation has a direction: a stale read does not cause a lost write.
 
 use crate::finding::anomaly_kind::AnomalyKind::{self, *};
 
@@ -29,7 +30,7 @@ const EFFECTS_OF_STALENESS: [AnomalyKind; 5] = [
     NonmonotonicRead,
 ];
 
-/// What else they see if the write is gone for good.
+/// What clients also see if the write is permanently lost.
 const EFFECTS_OF_LOSS: [AnomalyKind; 13] = [
     StaleRead,
     StaleCompareAndSet,

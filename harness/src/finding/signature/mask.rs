@@ -42,6 +42,7 @@ pub(crate) fn former_identifying_part(message: &str) -> String {
     start(&without_numbers(message))
 }
 
+/// Returns the first [`MESSAGE_CHARS_MAX`] characters of `message`.
 fn start(message: &str) -> String {
     let start = String::from_iter(message.chars().take(MESSAGE_CHARS_MAX));
     start.trim_end().to_owned()
@@ -76,10 +77,14 @@ fn without_uuids(message: &str) -> String {
     replaced
 }
 
+/// Replaces each word with a digit, and each name of a month or a day, by `#`. Also shortens the
+/// paths inside a run directory.
 fn without_numbers(message: &str) -> String {
     let words = message.split_whitespace();
+    // The part of a path before `/nodes/` is the run directory, which differs in every run.
     let words = words.map(|word| word.rsplit_once("/nodes/").map_or(word, |(_, file)| file));
     let text = Vec::from_iter(words).join(" ");
+
     let mut masked = String::new();
     let mut rest = text.as_str();
     while let Some(first) = rest.chars().next() {
@@ -87,8 +92,10 @@ fn without_numbers(message: &str) -> String {
         let length = rest.find(|c: char| !c.is_alphanumeric());
         let (token, after) = rest.split_at(length.unwrap_or(rest.len()).max(first.len_utf8()));
         rest = after;
+
         let has_digit = token.contains(|c: char| c.is_ascii_digit());
         if has_digit || token == "#" || DATE_WORDS.contains(&token) {
+            // Merge this `#` with the previous one if only separators lie between, as in a time.
             let before_gap = masked.trim_end_matches([' ', ',', '.', ':', '-', '+', '/']);
             if before_gap.ends_with('#') {
                 masked.truncate(before_gap.len());

@@ -17,6 +17,7 @@ impl Display for NodeEvent {
         let time = timestamp(self.time);
         match &self.kind {
             NodeEventKind::Status { role, .. } => write!(f, "{node} became {role} at {time}"),
+            // A failure's full report says more than its line, and so is preferred.
             NodeEventKind::LogFailure {
                 report: Some(line), ..
             }
@@ -100,6 +101,7 @@ impl Display for AssertionSummary {
         )?;
         match self.excused {
             0 => Ok(()),
+            // With test commands, an excused report may also be a failed command.
             count => write!(
                 f,
                 "; injected faults explain {}",
@@ -151,14 +153,14 @@ impl Display for CommandCoverage {
             None => {}
         }
         let each = self.commands.iter().map(|(name, counts)| {
-            let all = [
+            let outcomes = [
                 (counts.succeeded, "ok"),
                 (counts.failed, "failed"),
                 (counts.killed, "killed"),
             ];
-            let all = all.into_iter().filter(|(count, _)| *count > 0);
-            let all = list(all.map(|(count, word)| format!("{} {word}", grouped(count))));
-            format!("{name} {}", if all.is_empty() { "not run" } else { &all })
+            let occurred = outcomes.into_iter().filter(|(count, _)| *count > 0);
+            let text = list(occurred.map(|(count, word)| format!("{} {word}", grouped(count))));
+            format!("{name} {}", if text.is_empty() { "not run" } else { &text })
         });
         f.write_str(&Vec::from_iter(each).join("; "))?;
         if self.assertions == 0 {

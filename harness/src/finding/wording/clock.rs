@@ -1,4 +1,5 @@
-//! The wording of the doubts about clock faults.
+//! The wording of the *doubts* about clock faults: the ways in which such a fault may have made a
+//! correct node fail.
 
 use super::short_list;
 use crate::finding::facts::{ClockCause, ClockDoubt, ClockDoubts};

@@ -115,7 +115,7 @@ impl Display for UnconfirmedFault {
 
 impl Display for Service {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // The verdict's own counts include the other phases.
+        // Name the main phase, because the verdict's other counts include all phases.
         let operations = counted(self.ok, "operation");
         let successes = format!("{operations} of the main phase succeeded");
         let share = match (self.ok_during_faults, self.ok_after_outage) {

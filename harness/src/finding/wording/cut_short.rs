@@ -1,4 +1,7 @@
-//! The wording of the finding on a run that its time cut short.
+//! The wording of the finding on a run that `--time` or `--limit` cut short.
+//!
+//! Such a run passes only with a minimum of successful operations, and of rounds: attempts at a
+//! fault situation, which count if their faults were confirmed and clients got answers.
 
 use crate::finding::facts::{CutShort, Cutoff, Share, ShareUnit};
 use ordeal_checker::render::{counted, grouped};

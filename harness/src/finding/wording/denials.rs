@@ -1,4 +1,7 @@
-//! The wording of the socket calls that the relay has refused.
+//! The wording of the finding on refused socket calls.
+//!
+//! Without namespaces, a relay stands in for the network, and refuses the calls that it cannot
+//! support.
 
 use super::list;
 use crate::finding::facts::DeniedCalls;

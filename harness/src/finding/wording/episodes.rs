@@ -1,4 +1,7 @@
 //! The wording of the findings on episodes.
+//!
+//! An *episode* is a part of a run that repeats one fault situation, its *theme*, in *rounds*. A
+//! round *counts* if its main faults were confirmed and clients got answers around them.
 
 use super::{duration, fault_list, list, timestamp};
 use crate::finding::facts::{EpisodeCoverage, EpisodeOutage, Outages};
@@ -18,6 +21,7 @@ impl Display for EpisodeCoverage {
         let begun = counted(begun, "episode");
         write!(f, "{} of {rounds} in {begun} counted", self.counted())?;
 
+        // The required episodes that began, but in which no round counted.
         let tried_in_vain = Vec::from_iter(self.missing().filter(|episode| episode.rounds > 0));
         if !tried_in_vain.is_empty() || self.counted() == 0 {
             let themes = list(tried_in_vain.iter().map(|episode| &episode.theme));
@@ -33,6 +37,8 @@ impl Display for EpisodeCoverage {
         }
 
         if let Some(elections) = self.steered_elections {
+            // A steered election tries to make a chosen node the leader. The refused ones are left
+            // out, because that node's log did not allow it to win.
             let allowed = counted(elections.won + elections.lost, "steered election");
             write!(
                 f,
@@ -51,12 +57,14 @@ impl Display for EpisodeCoverage {
             )?;
         }
 
-        let mut omitted = BTreeMap::<&str, Vec<&str>>::new();
+        let mut themes_by_reason = BTreeMap::<&str, Vec<&str>>::new();
         for (theme, reason) in &self.omitted_themes {
-            omitted.entry(reason).or_default().push(theme);
+            themes_by_reason.entry(reason).or_default().push(theme);
         }
-        let mut omitted = omitted.into_iter();
-        omitted.try_for_each(|(reason, themes)| write!(f, "; left out {} ({reason})", list(themes)))
+        for (reason, themes) in themes_by_reason {
+            write!(f, "; left out {} ({reason})", list(themes))?;
+        }
+        Ok(())
     }
 }
 

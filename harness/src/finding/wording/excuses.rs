@@ -1,4 +1,5 @@
-//! The wording of the excuses that a verdict has applied.
+//! The wording of the excuses that a verdict has applied. An excuse is a rule by which a failure
+//! does not count against the target.
 
 use super::{list, timestamp};
 use crate::finding::facts::{AppliedExcuse, SymptomKind};

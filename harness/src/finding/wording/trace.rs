@@ -1,4 +1,5 @@
-//! The wording of the trace finding.
+//! The wording of the trace finding, which says whether the protocol events that the nodes reported
+//! satisfy Raft's invariants.
 
 use crate::finding::anomaly_kind::AnomalyKind;
 use crate::finding::facts::{TraceGap, TraceOutcome, TraceSummary, TraceViolation};
@@ -49,6 +50,7 @@ impl Display for TraceSummary {
 }
 
 impl TraceSummary {
+    /// Appends the dangerous situations that the run reached, each with its count.
     fn write_situations(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let reached = self.situations.iter().filter(|(_, count)| **count > 0);
         for (position, (situation, count)) in reached.enumerate() {
