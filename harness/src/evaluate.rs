@@ -44,6 +44,7 @@ pub(crate) fn check_run(
 ) -> Result<CheckedRun, Failure> {
     let start = Instant::now();
     let probe = workload.probes(0);
+    // A custom workload generates its requests with an external program, which may have failed.
     let check_generator = || match workload.error() {
         Some(error) => Err(CustomError::Program(error)),
         None => Ok(()),
@@ -81,7 +82,8 @@ pub(crate) fn check_run(
     })
 }
 
-/// Fills in the distinct findings of `verdict`, and marks those that `known` covers.
+/// Fills in the distinct findings of `verdict`, and marks those that the user has accepted through
+/// an entry of `known`. An entry can require a log line, so this may read the nodes' logs.
 pub(crate) fn identify_findings(verdict: &mut Verdict, evidence: &Evidence, known: &[KnownEntry]) {
     let logs = LazyCell::new(|| NodeLogs::open(evidence.history.directory()));
     let search_logs = |pattern: &str, time| has_line(&logs, pattern, time);
@@ -99,8 +101,8 @@ pub(crate) fn new_occurrences(
     checks::new_occurrences(verdict, evidence, known, &search_logs)
 }
 
-/// Returns true if a node printed a line that matches `pattern` within [`LOG_WINDOW`] of `time`, or
-/// at any time if the finding or the logs have none.
+/// Returns true if a node printed a line that matches `pattern` within [`LOG_WINDOW`] of `time`. If
+/// `time` is `None`, or the times of the log lines are unknown, any line counts.
 fn has_line(logs: &NodeLogs, pattern: &str, time: Option<Time>) -> bool {
     let window_ns = nanos(LOG_WINDOW);
     let during = match time {
@@ -138,8 +140,8 @@ pub(crate) fn identify_stored_findings(
     Ok(())
 }
 
-/// Reads the counts of all nodes, if the plan measures them. The sum over only some nodes would be
-/// misleading.
+/// Reads the number of messages that each Maelstrom node has counted, if the plan measures them.
+/// Returns `None` if any node's file is unreadable, because a partial sum would be misleading.
 fn message_counts(evidence: &Evidence) -> Option<Vec<MessageCounts>> {
     evidence.plan.clients.measurements()?;
     let counts = |node: Node| {

@@ -76,13 +76,15 @@ pub(crate) struct Verdict {
     /// The failures that do not count as violations, by excuse. Older versions did not store them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) excuses: Vec<AppliedExcuse>,
-    /// The incidents by workload and kind, in reporting order. Older versions did not store them.
+    /// The incidents, each the first anomaly of one object, grouped by workload and kind. They are
+    /// in reporting order. Older versions did not store them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) groups: Vec<Group>,
     /// The distinct violations, new ones first. Older versions did not store them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) findings: Vec<DistinctFinding>,
-    /// The status that remains if all `findings` are known. The axes still count them.
+    /// The status that remains if all `findings` are known bugs that the user has accepted. The
+    /// axes still count them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) with_known: Option<WithKnown>,
     /// The build that was tested. Older versions did not store it.
@@ -112,7 +114,8 @@ pub(crate) struct Verdict {
     /// one that the request was sent to. Use [`Verdict::knows_responders`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) responders_known: Option<bool>,
-    /// Set if the user ran programs from a prompt.
+    /// Set if the user ran programs from an interactive prompt, which may have disturbed the
+    /// cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) own_commands: Option<OwnCommands>,
     /// The faults and workloads that the run did not test. Older versions did not store them.
@@ -120,7 +123,8 @@ pub(crate) struct Verdict {
     pub(crate) not_exercised: Option<NotExercised>,
 }
 
-/// The violations of a run that have one signature, and are either all known or all new.
+/// The violations of a run that have one signature, which identifies a bug across runs. They are
+/// either all new, or all covered by one entry in the user's list of known findings.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct DistinctFinding {
     #[serde(flatten)]
@@ -369,8 +373,10 @@ impl Verdict {
         }
     }
 
-    /// Returns true if protocol events are missing or malformed. The undecided result of an
-    /// auditor, which is all that older verdicts have, does not affect the exit code.
+    /// Returns true if protocol events are missing or malformed, which keeps a run from passing.
+    ///
+    /// A trace that is undecided for another reason does not affect the exit code. Such a result
+    /// comes from a target's own auditor, as do all traces in older verdicts.
     pub(crate) fn lacks_events(&self) -> bool {
         let mut findings = self.trace.iter().flat_map(|trace| &trace.findings);
         findings.any(|finding| finding.details.get::<TraceGap>().is_some())

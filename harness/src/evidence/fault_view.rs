@@ -1,4 +1,4 @@
-//! The view of one fault, from its plan to its heal.
+//! A summary of one fault for reports and for finding causes: its nodes, its times and its effect.
 
 use crate::evidence::RunRecord;
 use crate::finding::facts::LostFiles;
@@ -107,7 +107,8 @@ impl FaultView {
         };
 
         let restarted = match record.effect.proof() {
-            // These faults restart all their nodes. The proof omits one that crashed again.
+            // These faults restart all their nodes. The confirmation would omit a node that crashed
+            // again, so take the nodes from the record.
             Some(
                 Confirmation::Killed { .. }
                 | Confirmation::Stopped { .. }
@@ -199,6 +200,8 @@ fn affected_nodes(record: &FaultReport) -> Vec<Node> {
         side.iter().copied().collect()
     };
     let shape = match &record.planned.fault.action {
+        // With a selector, such as `that` or `ahead`, the action has `leader` as a placeholder.
+        // Only the record knows which nodes were selected.
         _ if record.planned.fault.selector.is_some() => return record.nodes.clone(),
         ActionSpec::Partition(shape) => shape,
         ActionSpec::Packets(packets) => return packet_targets(record, packets),

@@ -111,6 +111,7 @@ fn records(planned: &[ScheduledFault], events: &[FaultUpdate]) -> Vec<FaultRepor
                 (None, FaultPhase::NoEffect) => FaultEffect::NoEffect(message()),
                 (None, _) => FaultEffect::Indeterminate(message()),
             },
+            // A fault that began, and whose last event is indeterminate, may still be active.
             healed: last.what != FaultPhase::Indeterminate || start.is_none(),
             met_by: Vec::new(),
             began_ns: None,

@@ -142,6 +142,7 @@ impl MachineLoad {
     /// Returns the evidence of an overload for which the clock for deadlines could not compensate:
     /// it never runs slower than [`SHARE_MIN`], and the cluster had less than half of its time.
     pub(crate) fn starvation(&self, from: Time, to: Time) -> Option<Overload> {
+        // Compare the time that the threads really got with the time that the clock has counted.
         let is_starved = 2 * self.discounted(from, to, 0.0) < self.worked(from, to);
         self.overload(from, to).filter(|_| is_starved)
     }
@@ -169,6 +170,7 @@ impl MachineLoad {
         worked + self.without_delays(counted_until, to).mul_f64(share)
     }
 
+    /// Returns the time from `from` to `to`, less the timer delays and the pause within it.
     fn without_delays(&self, from: Time, to: Time) -> Duration {
         let time = Duration::from_nanos(to.0.saturating_sub(from.0));
         let delays = self.late.iter().chain(&self.pause);
@@ -179,6 +181,7 @@ impl MachineLoad {
     /// `from`. The measurement ends at `to`, but the result is never less than `limit`.
     pub(crate) fn real_length(&self, limit: Duration, from: Time, to: Time) -> Duration {
         let period = Duration::from_nanos(to.0.saturating_sub(from.0));
+        // Search in steps of `LATE`, the resolution of the recorded delays.
         let mut length = limit;
         while length < period && self.worked(from, Time(from.0 + clock::nanos(length))) < limit {
             length = period.min(length + LATE);

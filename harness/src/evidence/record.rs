@@ -1,4 +1,8 @@
 //! `course.json`: the facts about a run that are not in its line-by-line logs.
+//!
+//! Several fields concern the *recovery probe*: a write and a read that each node must serve after
+//! the last heal, within a time limit called the *recovery bound*. That limit is measured on the
+//! *clock for deadlines*, which runs slower than real time while the machine is busy.
 
 use super::MachineLoad;
 use crate::config::span::Span;
@@ -90,7 +94,8 @@ pub(crate) struct RunRecord {
     /// The result of checking the nodes' protocol events, or that of the target's own auditor.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) trace: Option<Finding>,
-    /// Whether that auditor found a violation in a run whose plan can destroy data.
+    /// Whether the target's own auditor found a violation in a run whose plan can destroy data. The
+    /// lost data may explain it, so it does not count.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_void_audit: bool,
     /// Measurements of whether the harness and the nodes got enough CPU time.
@@ -117,7 +122,7 @@ pub(crate) struct RunRecord {
     /// Whether the main phase lasted until its time was up. Older versions did not store it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_time_up: bool,
-    /// Whether that limit or an outage ended the recovery probe before its bound.
+    /// Whether `limit` or an outage ended the recovery probe before its bound.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_probe_cut_short: bool,
     pub(crate) rerun: Rerun,
@@ -127,7 +132,7 @@ pub(crate) struct RunRecord {
     /// Whether sync(2) and syncfs(2) had no effect on the simulated disks.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) sync_ignored: bool,
-    /// The socket calls that the relay refused although Linux allows them.
+    /// The socket calls that the sandbox without namespaces refused, although Linux allows them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) denials: Vec<Denial>,
     /// The workloads that the target supports. Older runs did not record them.
@@ -137,13 +142,14 @@ pub(crate) struct RunRecord {
     /// record it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) responders_known: Option<bool>,
-    /// Set if the user ran programs from a prompt.
+    /// Set if the user ran programs from an interactive prompt, which may have disturbed the
+    /// cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) own_commands: Option<OwnCommands>,
     /// The crash points that the nodes passed and how often, if a fault waited for one.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) crash_points: Vec<(CrashPoint, u64)>,
-    /// The outcome of the steps before the final reads, if the run had any.
+    /// The outcome of the leader changes and restarts before the final reads, if the run had any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) closing: Option<Closing>,
     /// Whether the run ended early because too many nodes had crashed for the rest to serve.
@@ -262,6 +268,7 @@ impl RunRecord {
     /// Returns the overload that kept the nodes from having their recovery `bound`, although the
     /// run extended its wait.
     pub(crate) fn starvation_in_recovery(&self, bound: Duration) -> Option<Overload> {
+        // Older releases did not record `real_bound_ms`, because their probe waited in real time.
         if self.real_bound_ms.is_none() && self.last_halt() != Some(Halt::Unrecovered) {
             return self.overload_in_unextended_recovery(bound);
         }
@@ -278,6 +285,8 @@ impl RunRecord {
             return load.overload(phases.last_heal, phases.recovered);
         };
 
+        // If no node served although the extended probe gave them the whole bound, the load is no
+        // excuse.
         let has_none_served = self.served.iter().all(Option::is_none);
         if has_none_served && load.worked(start, phases.recovered) >= bound {
             return None;

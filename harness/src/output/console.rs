@@ -20,7 +20,8 @@ pub struct Printed {
 /// The output so far, while [`capture`] is running.
 static CAPTURED: Mutex<Option<Printed>> = Mutex::new(None);
 
-/// The recipient of the lines for stderr, while a line editor has the terminal.
+/// The recipient of the lines for stderr, while an interactive prompt owns the terminal. Its line
+/// editor prints them without garbling the user's input.
 static DIVERSION: Mutex<Option<Sender<String>>> = Mutex::new(None);
 
 /// Sends the lines of [`print_error_line`] to `editor` from now on, or else to stderr again.

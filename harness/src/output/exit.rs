@@ -6,9 +6,9 @@ use std::fmt;
 /// The exit status of a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Exit {
-    /// All four axes are valid, and the trace has no violation.
+    /// Consistency, durability, progress and coverage are all valid, and nothing else is violated.
     Valid,
-    /// There are violations, but all of them are known findings.
+    /// There are violations, but the user has accepted all of them as known findings.
     Known,
     /// Consistency, durability, an assertion or a trace invariant is violated.
     Violated,

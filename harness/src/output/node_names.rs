@@ -16,7 +16,7 @@ struct Selection {
     skipped: &'static [&'static str],
 }
 
-/// The strings that come from a node.
+/// The strings that come from a node, and so must be shown unchanged.
 const QUOTED: Selection = Selection {
     selected: &["output", "error", "value"],
     skipped: &[],
@@ -71,8 +71,11 @@ impl NodeNames {
         (!pairs.is_empty()).then(|| format!("the run's files store {pairs}{more}"))
     }
 
-    /// Marks `output` as the words of a node, in which nothing is renamed.
+    /// Marks `output` as text from a node, so that nothing in it is renamed where a message quotes
+    /// it.
     pub(crate) fn quote(&mut self, output: &str) {
+        // Only text that renaming would change needs protection. A bare node name gets none,
+        // because that would stop the name from being translated anywhere.
         let is_name = output.parse::<Node>().is_ok();
         if !is_name && self.rename(output) != output {
             let index = self
@@ -91,6 +94,8 @@ impl NodeNames {
         let mut out = String::new();
         let mut rest = text;
         while let Some(first) = rest.chars().next() {
+            // Take the next token: quoted output, a JSON string, a word or path, or one character.
+            // Only a token that is exactly a node's name is translated.
             let quoted = self.quoted.iter().find(|output| rest.starts_with(*output));
             let length = match quoted {
                 Some(quoted) => quoted.len(),

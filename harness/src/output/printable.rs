@@ -59,6 +59,7 @@ pub(crate) fn log(text: &str) -> String {
         } else {
             line.to_owned()
         };
+        // Escape the second `#` of each `##[` or `##word[`.
         for (at, c) in line.char_indices() {
             let has_bracket_after_letters = |rest: &str| {
                 let rest = rest.trim_start_matches(|c: char| c.is_ascii_alphabetic());

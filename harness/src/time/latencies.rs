@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// The share of its timeout after which a client may give up by itself.
+/// The share of its timeout after which a failure counts as a timeout. It is below 1 because a
+/// client may give up by itself shortly before the harness does.
 const EARLY_TIMEOUT: f64 = 0.8;
 
 /// Returns true if an operation that failed after `latency` has run into its `timeout`.
@@ -21,6 +22,7 @@ pub(crate) struct Latencies {
 impl Latencies {
     /// Records a latency of `ns` nanoseconds.
     pub(crate) fn add(&mut self, ns: u64) {
+        // The place value of the fourth significant digit.
         let unit = 10_u64.pow(ns.checked_ilog10().unwrap_or(0).saturating_sub(3));
         *self.counts.entry(ns / unit * unit).or_default() += 1;
         self.total += 1;
