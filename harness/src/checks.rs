@@ -172,6 +172,9 @@ pub(crate) fn verdict(run: &str, input: &Input<'_>) -> Result<Verdict, Failure> 
 ///
 /// `workload` tells to which part of a mixed workload each write belongs. If it is `None`, all
 /// writes count as one part.
+///
+/// # Errors
+/// If the history cannot be read.
 pub(crate) fn groups<E, I: Iterator<Item = Result<Event, E>>>(
     verdict: &Verdict,
     evidence: &Evidence,

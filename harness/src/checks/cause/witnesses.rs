@@ -65,6 +65,9 @@ struct Moment {
 impl Witnesses {
     /// Reads `history` at most twice. `class` returns `None` for an invocation that writes nothing.
     /// For a write, it returns the name of its workload within a mix, or an empty name.
+    ///
+    /// # Errors
+    /// If the history cannot be read.
     pub(crate) fn of<E, I: Iterator<Item = Result<Event, E>>>(
         diagnoses: &[Diagnosis<'_>],
         history: impl Fn() -> Result<I, E>,
