@@ -1,5 +1,9 @@
-//! Checks the nodes' protocol events while the nodes write them, and runs the auditor of a target
-//! in Rust that has one.
+//! Checks what the nodes report about their own replication protocol, while the run is in progress.
+//!
+//! Two background tasks do that. One checks *protocol events*, the lines in which nodes report
+//! their Raft steps, against Raft's invariants. The other runs the [`Auditor`], a checker that a
+//! target written in Rust may supply for its own traces. Either can raise an alert: an event that
+//! announces the first violation, so that the run can stop there.
 
 mod event_reader;
 
@@ -54,6 +58,7 @@ impl Task {
         Task { stop, finding }
     }
 
+    /// Stops `task`, if there is one, and returns its finding.
     async fn end(task: Option<Task>) -> Result<Option<Finding>, JoinError> {
         let Some(Task { stop, finding }) = task else {
             return Ok(None);
@@ -95,7 +100,9 @@ impl Audit {
             }));
         }
 
-        // An auditor describes a violation only in words, which a known finding cannot match.
+        // A known finding is a bug that the user has accepted, so it must not stop the run. An
+        // auditor describes a violation only in words, which cannot be matched against those. The
+        // auditor therefore raises no alerts if any violation of an invariant is known.
         let is_invariant = |entry: &KnownEntry| matches!(entry.kind, AnomalyKind::Other(_));
         let may_stop = is_auditable(plan) && !setting.known.iter().any(is_invariant);
         let alerts = alerts.filter(|_| may_stop);
@@ -110,12 +117,14 @@ impl Audit {
         })
     }
 
-    /// Adds the finding of the `trace` axis to `record`. Call this after every node has exited.
+    /// Stops both tasks, and stores the worse of their findings in `record.trace`. Call this after
+    /// every node has exited.
     ///
     /// # Errors
     /// If a task panicked.
     pub(super) async fn end(self, plan: &Plan, record: &mut RunRecord) -> Result<(), JoinError> {
         let mut checked = Task::end(self.events).await?;
+        // For the bundled Raft node, the statistics also show how often the logs were rotated.
         if let Some(finding) = checked.as_mut().filter(|_| plan.cluster.is_bundled()) {
             let nodes = Node::first(plan.processes());
             let rotations = nodes.filter_map(|node| Raft::log_rotations(&self.directory, node));
@@ -123,7 +132,8 @@ impl Audit {
             statistics.insert("log_turns".to_owned(), rotations.sum::<u64>().into());
         }
 
-        // An auditor's result is void if the plan can destroy data.
+        // If the plan can destroy data, even a correct node may break the auditor's invariants. The
+        // finding is then discarded, and the record only notes whether it was a violation.
         let mut audited = Task::end(self.auditor).await?;
         let void = audited.take_if(|_| !is_auditable(plan));
         record.has_void_audit = void.is_some_and(|finding| finding.validity == Validity::Invalid);
@@ -142,22 +152,23 @@ fn check_events(
     known: &LiveKnown,
     stopped: &Receiver<()>,
 ) -> Option<Finding> {
+    // A violation that `follows` from another one is only a consequence of that one.
     let is_new = |violation: &Violation| {
         let signature = Signature::of_kind(AnomalyKind::named(violation.invariant.name()));
         violation.follows.is_none() && !known.covers(&signature)
     };
 
-    let mut has_news = false;
+    let mut has_unexamined_events = false;
     for read in 1_u64.. {
         if stopped.recv_timeout(EVENT_INTERVAL) != Err(RecvTimeoutError::Timeout) {
             break;
         }
-        has_news |= reader.read_more();
-        if !has_news || !read.is_multiple_of(READS_PER_REPORT) {
+        has_unexamined_events |= reader.read_more();
+        if !has_unexamined_events || !read.is_multiple_of(READS_PER_REPORT) {
             continue;
         }
 
-        has_news = false;
+        has_unexamined_events = false;
         if let Some(stream) = &alerts
             && let Some(violation) = reader.report().violations.into_iter().find(is_new)
         {
@@ -183,7 +194,7 @@ fn audit(
         if let Some(stream) = &alerts
             && let Some(description) = auditor.first_violation()
         {
-            // An auditor does not say which node it was.
+            // An event needs a node, but an auditor names none, so n1 is a placeholder.
             stream.publish(Node(1), NodeEventKind::TraceViolation { description });
             alerts = None;
         }
@@ -191,10 +202,11 @@ fn audit(
     auditor.into_finding()
 }
 
-/// Returns true if the plan destroys no durable data, so that an auditor, which does not know
-/// whom a fault hit, may expect its invariants to hold. Failed fsyncs and a few flipped bits do not
-/// count as destruction: a node that writes a trace must rewrite and verify the data that it reads
-/// back.
+/// Returns true if the plan destroys no durable data. Only then must an auditor's invariants hold,
+/// because an auditor does not know which nodes a fault has damaged.
+///
+/// Failed fsyncs and a few flipped bits do not count as destruction: a node that writes a trace
+/// must rewrite and verify the data that it reads back.
 fn is_auditable(plan: &Plan) -> bool {
     let mut schedule = plan.possible_faults().into_owned();
     schedule

@@ -1,4 +1,9 @@
-//! Decides during a run whether crashed nodes will stay down, so that the run can end early.
+//! Tracks the nodes that have crashed for good, so that a run can end early if too few are left.
+//!
+//! Not every exit is a crash: a correct node may exit if, for example, its disk fails. Such a fault
+//! *excuses* the exit, and the node is restarted. The rules for excuses are in `checks/excuses.rs`,
+//! and they need a [`FaultReport`], which exists only once a fault has ended. To apply them
+//! earlier, this module builds provisional reports from the progress updates of the faults.
 
 use crate::checks::{Circumstances, Symptom};
 use crate::evidence::{NodeDeath, Transition};
@@ -11,30 +16,33 @@ use ordeal_nemesis::internal::{
 use ordeal_nemesis::process::UnexpectedExit;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The nodes that have crashed and will not be restarted.
+/// The exits of nodes so far, and the faults that may excuse them.
 #[derive(Debug, Default)]
 pub(super) struct Mortality {
     /// A provisional report of each fault that can make nodes exit, by id.
     faults: BTreeMap<u32, FaultReport>,
     /// The time of each exit, by node and pid.
     exits: BTreeMap<(Node, u32), Time>,
+    /// The nodes that have crashed and will not be restarted.
     dead: BTreeSet<Node>,
 }
 
 impl Mortality {
-    /// Updates the provisional report of `fault`, so that an exit can be checked by the rules of
-    /// the verdict while the fault is still active. Missing fields get placeholders.
+    /// Replaces the provisional report of `fault` with one that includes `update`. Ignores a fault
+    /// that cannot make a correct node exit.
     pub(super) fn observe(&mut self, update: &FaultUpdate, fault: FaultSpec) {
         use FaultPhase::{Healed, NoEffect, Skipped};
         if !fault.may_stop_nodes() {
             return;
         }
 
-        let earlier = self
-            .faults
-            .get(&update.fault)
-            .and_then(|fault| fault.window_ns);
-        let from = earlier.map_or(update.time_ns, |(from, _)| from);
+        // `window_ns` is the period in which the fault is active. As far as is known yet, that
+        // lasts from the fault's first update to this one.
+        let previous_report = self.faults.get(&update.fault);
+        let previous_window = previous_report.and_then(|report| report.window_ns);
+        let start_ns = previous_window.map_or(update.time_ns, |(start_ns, _)| start_ns);
+
+        // An update has no planned times and no measured effect, so those fields get placeholders.
         let report = FaultReport {
             planned: ScheduledFault {
                 id: update.fault,
@@ -43,7 +51,7 @@ impl Mortality {
                 fault,
             },
             nodes: update.nodes.clone(),
-            window_ns: Some((from, update.time_ns)),
+            window_ns: Some((start_ns, update.time_ns)),
             effect: FaultEffect::Indeterminate(String::new()),
             healed: matches!(update.what, Healed | NoEffect | Skipped),
             met_by: Vec::new(),
@@ -54,22 +62,30 @@ impl Mortality {
         self.faults.insert(update.fault, report);
     }
 
-    /// Returns true unless the verdict is certain to count `symptom`. Which processes hit a fault
-    /// is known only once it has ended, so this assumes that the one in question did.
+    /// Returns true if some fault may excuse `symptom`, such as an exit or a logged error.
+    ///
+    /// A fault excuses only the processes that ran into it, for example by getting an injected I/O
+    /// error. Its report lists those in `met_by`, but the list is known only once the fault has
+    /// ended. This function therefore assumes that the process in question is listed, provided that
+    /// the fault acts on its node.
     pub(super) fn may_excuse(&mut self, symptom: Symptom<'_>) -> bool {
-        // An error names no process, so its pid is a placeholder.
+        // Only an exit has a pid. The rules match other symptoms by node, so any pid will do.
         let pid = match symptom {
             Symptom::Exit(exit) => exit.death.pid,
             _ => 0,
         };
-        self.faults.values_mut().any(|fault| {
-            let node = symptom.node().filter(|node| fault.nodes.contains(node));
-            fault.met_by = Vec::from_iter(node.map(|node| (node, pid)));
-            Circumstances::during_run(std::slice::from_ref(fault)).excuses(symptom)
-        })
+        for report in self.faults.values_mut() {
+            let affected_node = symptom.node().filter(|node| report.nodes.contains(node));
+            report.met_by = Vec::from_iter(affected_node.map(|node| (node, pid)));
+            if Circumstances::during_run(std::slice::from_ref(report)).excuses(symptom) {
+                return true;
+            }
+        }
+        false
     }
 
-    /// Records an exit. Returns true if no fault can excuse it, in which case it is a violation.
+    /// Records an exit. Returns true if it is a new crash: no fault can excuse it, and its node
+    /// does not count as dead already.
     pub(super) fn record_exit(&mut self, exit: &NodeDeath) -> bool {
         let UnexpectedExit { node, pid, .. } = exit.death;
         self.exits.insert((node, pid), exit.time);
@@ -77,7 +93,8 @@ impl Mortality {
             return false;
         }
 
-        // The cluster does not need a removed node, and the heal starts it again.
+        // A node that a membership fault was removing has crashed, but does not count as dead. The
+        // cluster does not need that node, and healing the fault starts it again.
         if exit.transition == Some(Transition::Leaving) {
             return true;
         }
@@ -94,7 +111,8 @@ impl Mortality {
         self.exits.get(&(exit.node, exit.pid)).copied()
     }
 
-    /// Returns true if the remaining nodes of `topology` cannot serve, even with `spares` more.
+    /// Returns true if too many nodes are dead for `topology` to serve. `spares` is the number of
+    /// extra nodes, outside the initial cluster, that could replace a dead one.
     pub(super) fn is_fatal(&self, topology: &Topology, spares: usize) -> bool {
         // Each spare makes up for one dead node.
         let down = BTreeSet::from_iter(self.dead.iter().copied().skip(spares));

@@ -2,6 +2,10 @@
 //!
 //! [`Runner`] owns the parts that outlive a phase. Each phase borrows the parts that it needs, and
 //! returns what it recorded.
+//!
+//! The phases are the startup, a warm-up without faults, the main phase with faults, the recovery,
+//! optional closing steps, and the final reads. The *closing steps* make each replica the leader
+//! and restart all nodes, so that the final reads expose damage that was hidden so far.
 
 // The parts that outlive a phase, and their creation.
 mod context;
@@ -60,7 +64,9 @@ pub(super) struct Runner<'a> {
     run: RunContext<'a>,
     monitors: Monitors,
     injector: FaultInjector,
+    /// The tasks that send the workload's requests.
     workers: Workers,
+    /// The harness's own client sessions, which test whether nodes serve and send the final reads.
     probers: Probers,
     /// The results of the phases so far.
     record: RunRecord,
@@ -109,6 +115,8 @@ impl<'a> Runner<'a> {
 
     /// Runs the phases of a target that has a client.
     async fn run_workload(&mut self, loaded: &mut LoadedFiles) -> Result<(), RunError> {
+        // A plan may crash nodes during their very first start. If the cluster then does not come
+        // up, that is a finding about the target, and not an error of the harness.
         let crashes = first_start::inject_crashes(&self.run, &self.injector).await?;
         match self.start_up().await {
             Ok(()) => {}
@@ -150,7 +158,8 @@ impl<'a> Runner<'a> {
         commands.run_first(&self.run).await?;
         self.warm_up().await?;
 
-        // The drivers replace the workers, and must stop even if the main phase fails.
+        // The drivers are the test commands that generate load in place of the workers. They must
+        // stop even if the main phase fails, so its error is returned only afterward.
         let drivers = commands.spawn_drivers(&self.run);
         let main_result = self.main_phase(Vec::new()).await;
         self.run.control.stop.cancel();
@@ -235,6 +244,7 @@ impl<'a> Runner<'a> {
         if !has_steps || !recovery.has_succeeded() || self.record.interrupted.is_some() {
             return Ok(recovery);
         }
+        // The run's time limit may leave no time for the steps, which the record then notes.
         if self.run.setting.time_for_faults() == Some(Duration::ZERO) {
             self.record.limit = self.run.setting.total_limit();
             return Ok(recovery);
@@ -260,7 +270,7 @@ impl<'a> Runner<'a> {
 
     /// Pauses the run if the last phases have shown its first violation, and the user wants that.
     pub(super) async fn pause_if_violated(&self) -> Result<(), RunError> {
-        // No faults are left to stop.
+        // All faults have been healed by now, so the pause gets a stop signal that nothing reads.
         prompt::pause_if_violated(&self.run, Stop::new()).await?;
         Ok(())
     }
@@ -288,10 +298,14 @@ impl<'a> Runner<'a> {
     /// If a process cannot be stopped, or a client violated the protocol.
     pub(super) async fn stop(mut self) -> Result<(Plan, RunRecord), RunError> {
         let setting = self.run.setting;
+        // A command of the target that never succeeded becomes a `declaration_error`: a mistake in
+        // the target's description, which is returned below.
         self.run.deployed.nodes.tasks.conclude();
         self.record.responders_known = Some(self.workers.context().knows_responders());
 
         let (plan, mut record, audit) = self.end_processes().await?;
+        // If the user ran programs from the prompt, the history lacks their requests. The record
+        // notes since when, because they could explain a violation.
         if let Some(interaction) = &setting.interaction {
             let first_exec = interaction.first_exec.get();
             record.own_commands = first_exec.map(|&since| OwnCommands { since });
@@ -316,7 +330,8 @@ impl<'a> Runner<'a> {
             return error;
         }
         if directory.alarm().is_raised() {
-            // The disk is full, and punching holes in the nodes' data may free most of it.
+            // The alarm means that the run directory could not be written, usually because the disk
+            // is full. Turning the nodes' data into sparse files may free most of the space.
             directory.sparsify_node_data();
         }
         error

@@ -1,4 +1,8 @@
 //! Feeds the nodes' files of protocol events to the checker while they grow.
+//!
+//! A protocol event is a line in which a node reports one of its Raft steps, such as a vote or a
+//! commit. Each node appends to its own file, and the checker tests the events of all nodes against
+//! Raft's invariants. The events of a whole run are called its *trace*.
 
 use crate::checks::invariants::summarize;
 use crate::finding::facts::{TraceGap, TraceSummary, TraceViolation};
@@ -14,23 +18,34 @@ use std::io::{self, BufReader, Read as _, Seek as _};
 /// The number of bytes of a file that are read at once.
 const CHUNK_BYTES: u64 = 1 << 20;
 
-/// The file of one node.
+/// A moment at which new lines of a file had been read. It gives those lines a time in the run.
+struct Arrival {
+    /// The number of lines that had been read from the file by then, in total.
+    line_count: u64,
+    time: Time,
+}
+
+/// The event file of one node, and the progress of reading it.
 struct NodeFile {
     node: Node,
     /// The open file. The node cannot redirect it by replacing the path.
     file: File,
+    /// The handle by which the checker identifies this file.
     source: Source,
+    /// The number of bytes that have been read.
     offset: u64,
-    /// The number of lines that had been read at each time at which the file had grown.
-    arrivals: Vec<(u64, Time)>,
-    /// Whether the target declares that the node reports. A spare need not, since it may not start.
+    /// One entry for each read that found new bytes, oldest first.
+    arrivals: Vec<Arrival>,
+    /// Whether the trace is incomplete without events from this node. That holds if the target
+    /// declares events for the node, unless it is a spare: an extra node that may never start.
     must_report: bool,
     /// The reason why the rest of the file is not checked.
     error: Option<String>,
 }
 
 impl NodeFile {
-    /// Returns the next bytes of the file, or none if it has an error, which is then kept.
+    /// Returns the next bytes of the file. The first failed read is stored in `self.error`, and no
+    /// bytes are returned from then on.
     fn next_chunk(&mut self) -> Vec<u8> {
         if self.error.is_none() {
             match self.read() {
@@ -60,11 +75,14 @@ impl NodeFile {
         Ok(bytes)
     }
 
-    /// Returns the time at which the line with the number `line` was read.
+    /// Returns the time at which the line with the number `line` was read. A last line without a
+    /// newline is counted only after the last read, so it gets the time of that read.
     fn time_of(&self, line: u64) -> Option<Time> {
-        let earlier = self.arrivals.partition_point(|(lines, _)| *lines < line);
-        let (_, time) = self.arrivals.get(earlier).or(self.arrivals.last())?;
-        Some(*time)
+        let index = self
+            .arrivals
+            .partition_point(|arrival| arrival.line_count < line);
+        let arrival = self.arrivals.get(index).or(self.arrivals.last())?;
+        Some(arrival.time)
     }
 }
 
@@ -82,24 +100,25 @@ impl EventReader {
     /// If a file cannot be opened.
     pub(super) fn open(plan: &Plan, directory: &RunDirectory, clock: RunClock) -> io::Result<Self> {
         let mut checker = Checker::new();
-        let declared = plan.reporting_nodes();
-        let members = plan.cluster.topology().count();
+        let reporting_nodes = plan.reporting_nodes();
+        let initial_node_count = plan.cluster.topology().count();
 
-        let open = |node: Node| {
-            Ok(NodeFile {
+        let mut files = Vec::new();
+        for node in Node::first(plan.processes()) {
+            let is_spare = node.0 > initial_node_count;
+            files.push(NodeFile {
                 node,
                 file: File::open(directory.protocol_events(node))?,
                 source: checker.add_source(&node.to_string()),
                 offset: 0,
                 arrivals: Vec::new(),
-                must_report: declared.contains(&node) && node.0 <= members,
+                must_report: reporting_nodes.contains(&node) && !is_spare,
                 error: None,
-            })
-        };
-        let files = Node::first(plan.processes()).map(open);
+            });
+        }
         Ok(EventReader {
-            files: files.collect::<io::Result<_>>()?,
             checker,
+            files,
             clock,
         })
     }
@@ -110,8 +129,8 @@ impl EventReader {
         let now = self.clock.now();
         let chunks = Vec::from_iter(self.files.iter_mut().map(NodeFile::next_chunk));
 
-        for (number, line) in interleaved(&chunks) {
-            let file = &mut self.files[number];
+        for (file_index, line) in interleaved(&chunks) {
+            let file = &mut self.files[file_index];
             if let Err(error) = self.checker.push(file.source, line) {
                 file.error.get_or_insert_with(|| error.to_string());
             }
@@ -120,7 +139,10 @@ impl EventReader {
         let mut has_grown = false;
         for (file, chunk) in self.files.iter_mut().zip(&chunks) {
             if !chunk.is_empty() {
-                file.arrivals.push((self.checker.lines(file.source), now));
+                file.arrivals.push(Arrival {
+                    line_count: self.checker.lines(file.source),
+                    time: now,
+                });
                 has_grown = true;
             }
         }
@@ -135,61 +157,83 @@ impl EventReader {
     /// Checks the rest after all nodes have exited. Returns `None` if no node has reported
     /// anything, and none had to.
     pub(super) fn finish(mut self) -> Option<(TraceSummary, Vec<TraceViolation>)> {
+        self.read_to_end();
+        let mut report = self.checker.report();
+        self.quote_lines(&mut report);
+
+        let gap = self.gap(&report);
+        let files_with_events = self.files.iter().filter(|file| self.has_events(file));
+        let node_count = files_with_events.count();
+        if node_count == 0 && gap.is_none() {
+            return None;
+        }
+        let time_of = |place: &Place| self.time_of(place);
+        Some(summarize(report, node_count, gap, time_of))
+    }
+
+    /// Checks all remaining lines, and tells the checker that each file has ended.
+    fn read_to_end(&mut self) {
         while self.read_more() {}
         for file in self.files.iter_mut().filter(|file| file.error.is_none()) {
             let ended = self.checker.end(file.source);
             file.error = ended.err().map(|error| error.to_string());
         }
-
-        let mut report = self.checker.report();
-        for NodeFile { node, file, .. } in &mut self.files {
-            // A violation is still reported if its lines cannot be quoted.
-            let _ = file.rewind().and_then(|()| {
-                quote(
-                    &mut report.violations,
-                    &node.to_string(),
-                    BufReader::new(file),
-                )
-            });
-        }
-
-        let gap = self.gap(&report);
-        let nodes = self
-            .files
-            .iter()
-            .filter(|file| self.checker.has_members(file.source))
-            .count();
-        let time_of = |place: &Place| {
-            let mut files = self.files.iter();
-            let file = files.find(|file| file.node.to_string() == place.source)?;
-            file.time_of(place.line)
-        };
-        (nodes > 0 || gap.is_some()).then(|| summarize(report, nodes, gap, time_of))
     }
 
-    /// Returns the reason why the events are incomplete, if they are.
+    /// Reads the files again, to add the text of the events that each violation refers to.
+    fn quote_lines(&mut self, report: &mut Report) {
+        for NodeFile { node, file, .. } in &mut self.files {
+            // Errors are ignored, because a violation is worth reporting even without that text.
+            if file.rewind().is_ok() {
+                let reader = BufReader::new(file);
+                let _ = quote(&mut report.violations, &node.to_string(), reader);
+            }
+        }
+    }
+
+    /// Returns the time at which the event at `place`, a file and a line, was read.
+    fn time_of(&self, place: &Place) -> Option<Time> {
+        let mut files = self.files.iter();
+        let file = files.find(|file| file.node.to_string() == place.source)?;
+        file.time_of(place.line)
+    }
+
+    /// Returns true if some member of a Raft group has reported an event in `file`.
+    fn has_events(&self, file: &NodeFile) -> bool {
+        self.checker.has_members(file.source)
+    }
+
+    /// Returns the reason why the trace is incomplete, if it is: a file could not be read or
+    /// parsed, or a node that must report has written no events.
     fn gap(&self, report: &Report) -> Option<TraceGap> {
         if let Some(error) = self.files.iter().find_map(|file| file.error.clone()) {
             return Some(TraceGap::Malformed { error });
         }
 
-        // If only leaders report, a node that never led has no events.
-        let of_every_node = [Kind::Start, Kind::Save, Kind::Log, Kind::Applied];
-        let is_from_all = |kind| report.events.contains_key(kind);
-        if report.members > 0 && !of_every_node.iter().any(is_from_all) {
+        // A target may report only the steps of leaders, so that a node that never led rightly has
+        // no events. Such a trace has none of the kinds of event that every node produces.
+        let kinds_of_every_node = [Kind::Start, Kind::Save, Kind::Log, Kind::Applied];
+        let has_occurred = |kind| report.events.contains_key(kind);
+        let expects_every_node = kinds_of_every_node.iter().any(has_occurred);
+        if report.members > 0 && !expects_every_node {
             return None;
         }
 
-        let is_silent =
-            |file: &&NodeFile| file.must_report && !self.checker.has_members(file.source);
-        let silent = self.files.iter().filter(is_silent);
-        let silent = Vec::from_iter(silent.map(|file| file.node.to_string()));
+        let mut silent = Vec::new();
+        for file in &self.files {
+            if file.must_report && !self.has_events(file) {
+                silent.push(file.node.to_string());
+            }
+        }
         (!silent.is_empty()).then_some(TraceGap::Missing { silent })
     }
 }
 
-/// Returns the lines of all `chunks` with the number of their chunk, as if each chunk had been
-/// written evenly in the same period. The logs of a violation then show about one moment.
+/// Merges the lines of all `chunks`, and returns each with the index of its chunk.
+///
+/// A violation shows the Raft logs of all nodes, as far as the checker has read their events. To
+/// make those logs show about the same moment, the lines are sorted by their relative position in
+/// their chunk, as if all chunks had been written evenly during the same period.
 fn interleaved(chunks: &[Vec<u8>]) -> impl Iterator<Item = (usize, &[u8])> {
     let mut lines = Vec::new();
     for (number, chunk) in chunks.iter().enumerate() {

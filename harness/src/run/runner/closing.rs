@@ -1,4 +1,5 @@
-//! The steps between recovery and the final reads that make latent damage visible.
+//! The closing phase, between recovery and the final reads. It exposes latent damage by making each
+//! replica the leader, and then restarting all nodes.
 //!
 //! If reads go through the leader, a follower's state is invisible until it leads, and no node's
 //! disk is read until it restarts. The replicas lead first, since a restart can repair their state.
@@ -83,12 +84,14 @@ impl<'r> ClosingPhase<'r> {
         !is_late && !setting.interrupt.is_requested()
     }
 
-    /// Changes the leader once for each other member of the admin group, and reads all data through
-    /// each node that leads for the first time.
+    /// Changes the leader once for each other member of the admin group, which is the replication
+    /// group that accepts admin commands. Reads all data through each node that leads for the first
+    /// time.
     async fn rotate_leaders(&mut self) -> Result<(), RunError> {
         let topology = self.run.plan.cluster.topology();
         let group = topology.admin_group();
         let mut members = topology.members(Some(group));
+        // With shards, only the replicas of the shard on which faults act can take turns.
         if topology.has_shards(members[0]) {
             members = self.run.cluster.shard_members().unwrap_or(members);
         }
@@ -114,7 +117,8 @@ impl<'r> ClosingPhase<'r> {
                 break;
             };
 
-            // Without a transfer, the election decides which node leads next.
+            // If the target has no command to transfer the leadership, isolating the leader forces
+            // an election. Any node may win that, including one that has already led.
             let fault = if can_transfer {
                 format!("transfer {next}")
             } else {
@@ -144,7 +148,8 @@ impl<'r> ClosingPhase<'r> {
     }
 
     /// Sends the final reads that change nothing to `leader`, or to n1 if it serves no clients.
-    /// They count as ordinary reads, so that they cannot vouch for data that a restart then loses.
+    /// They are recorded as ordinary reads. The durability check thus ignores them, and cannot take
+    /// them as proof of data that the restart afterward loses.
     async fn read_through(&mut self, leader: Node) -> Result<(), RunError> {
         let mut reads = self.run.setting.workload.final_requests(self.used_keys);
         reads.retain(Request::is_read);

@@ -13,9 +13,12 @@ use std::sync::Arc;
 
 /// The plan of a run, its cluster, and the handles through which phases observe and report.
 pub(super) struct RunContext<'a> {
-    /// The plan. The warm-up adapts its pace, and a session replaces it by the recorded scenario.
+    /// The plan. The warm-up adapts its request rate and timeouts, and an interactive session
+    /// replaces it by one that repeats the user's steps.
     pub(super) plan: Plan,
+    /// The resources that the caller provides, such as the target and the run directory.
     pub(super) setting: &'a RunSetting,
+    /// The nodes' processes, and the backends that inject faults into them.
     pub(super) deployed: DeployedCluster,
     /// The latest status of every node.
     pub(super) cluster: Arc<ClusterView>,

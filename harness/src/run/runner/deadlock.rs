@@ -1,11 +1,14 @@
 //! Shortens the end of a run whose cluster has already had its time to recover.
 //!
-//! A cluster is silent if no worker's write has succeeded for the recovery bound, although no node
-//! has crashed. While it is silent, the last heals, the recovery probe and the final reads share
-//! one bound, instead of getting one each.
+//! The *recovery bound* is the time within which a cluster must serve again after a heal. A cluster
+//! is *silent* if no worker's write has succeeded for that long, although no node has crashed. It
+//! is *deadlocked* if it is silent while a heal needs its help, for example to undo a membership
+//! change. While it is silent, the last heals, the recovery probe (a write and a read on every
+//! node) and the final reads share one bound, instead of getting one each.
 //!
-//! The probe ends before that bound only if an outage has already decided the verdict. Its failure
-//! is then not held against the cluster.
+//! The probe ends before that bound only if an *outage* has already decided the verdict: the
+//! cluster did not serve under faults that it must tolerate. A failure of the probe is then not
+//! held against the cluster.
 
 use super::context::RunContext;
 use super::injector::FaultInjector;
@@ -33,7 +36,8 @@ pub(super) async fn heal_all(
     injector: &FaultInjector,
     injection: Injection,
 ) -> Result<HealResult, RunError> {
-    // An external cluster outlives the run, and without workers every cluster is silent.
+    // Never give up on an external cluster, which outlives the run and must be left healed. Nor
+    // give up once the workers have stopped, because any cluster looks silent without requests.
     let may_give_up = run.plan.cluster.external().is_none() && !run.control.stop.is_cancelled();
 
     let mut healing = pin!(injection.heal());
@@ -43,6 +47,7 @@ pub(super) async fn heal_all(
         since = await_deadlock(run, injector), if may_give_up => since,
     };
 
+    // This signal makes the remaining heals stop waiting for the cluster.
     run.cluster.abandoned.cancel();
     Ok(HealResult {
         faults: healing.await?,
@@ -54,6 +59,7 @@ pub(super) async fn heal_all(
 /// heal. Returns the time from which that bound was counted.
 async fn await_deadlock(run: &RunContext<'_>, injector: &FaultInjector) -> Time {
     let mut since = run.setting.clock.now();
+    // If the last episode ended early (its `halt`), some of the bound has been spent already.
     if let Some(episode) = injector.last_episode() {
         match (episode.halt, episode.outage) {
             // The episode has already waited for the whole bound.
@@ -66,6 +72,7 @@ async fn await_deadlock(run: &RunContext<'_>, injector: &FaultInjector) -> Time 
         }
     }
 
+    // Each successful operation shows that the cluster still works, and restarts the bound.
     let counters = &run.history.counters;
     let [mut ok_before, ..] = counters.read();
     loop {
@@ -92,7 +99,8 @@ pub(super) fn probe_deadline(
     let has_had_its_time = halt == Some(Halt::Unrecovered) || run.cluster.abandoned.is_cancelled();
 
     let time_after_heal = if halt == Some(Halt::Abandoned) {
-        // The final reads of a cluster that returns promptly may still show a loss.
+        // An outage has decided the verdict. Still wait for one election, because a cluster that
+        // returns promptly may show a lost write in its final reads.
         run.plan.cluster.election_timeout().min(bound)
     } else if has_had_its_time && is_silent(run) {
         bound
@@ -116,8 +124,8 @@ pub(super) fn is_abandoned_early(
     halt == Some(Halt::Abandoned) && !has_bound_passed(run, last_heal)
 }
 
-/// Returns true if the cluster is silent. It is not after a crash, which ends an episode without
-/// waiting for a recovery.
+/// Returns true if the cluster is silent. A cluster with a crashed node never counts as silent: a
+/// crash ends an episode immediately, so that cluster has not had its time to recover.
 fn is_silent(run: &RunContext<'_>) -> bool {
     run.plan.capabilities().has_history
         && has_bound_passed(run, run.control.traffic.last_served())

@@ -30,7 +30,8 @@ const RELEASES_MAX: usize = 20;
 pub(super) struct FinalReads<'r> {
     run: &'r RunContext<'r>,
     probers: &'r mut Probers,
-    /// The time at which each node served the recovery probe. It is empty if that was skipped.
+    /// The time at which each node served the recovery probe, the write and read that tested it
+    /// after the last heal. It is `None` for a node that failed, and empty if no node was probed.
     served: &'r [Option<Time>],
     /// The time at which the faults of the main phase had been healed.
     healed: Time,
@@ -59,7 +60,9 @@ impl<'r> FinalReads<'r> {
     ) -> Result<Option<Convergence>, RunError> {
         let run = self.run;
 
-        // The timer starts here, so the wait for convergence counts toward the settle time.
+        // The settle time is the target's declared delay until writes are visible everywhere. Its
+        // timer starts here, so that the wait for the nodes to agree (convergence) counts toward
+        // it.
         let settled = sleep(run.setting.parts.target.times().settle);
         let reads = run.setting.workload.final_requests(workers.used_keys());
         let mut convergence = None;
@@ -92,12 +95,15 @@ impl<'r> FinalReads<'r> {
         // The nodes share one cleanup queue, so that an unreachable node does not block it.
         let cleanup = Arc::new(Mutex::new(cleanup));
 
-        // An unavailable cluster must not delay the verdict indefinitely.
+        // An unavailable cluster must not delay the verdict indefinitely. All requests together get
+        // the recovery bound, which is the time that a cluster may take to serve again, plus the
+        // length of the main phase.
         let bound = run.plan.phases.recovery_bound.0;
         let deadline = Deadline::new(run.deadline_clock.now_ns(), bound + run.plan.phases.time.0);
 
         let completed = self.probers.on_every_node(run, |mut session, is_futile| {
-            // A node that failed the recovery probe does not get the bound again.
+            // Give up on a node after `silence_max` without a success. A node that failed the
+            // recovery probe has had the whole bound already, so it gets only one request timeout.
             let silence_max = match self.served.get(usize::from(session.node().0) - 1) {
                 Some(None) => run.plan.clients.op_timeout.0,
                 _ => bound,
@@ -166,11 +172,8 @@ async fn send_cleanup(
 ) -> Result<bool, ClientError> {
     let mut last_response = Instant::now();
     for request in requests {
-        let attempts = if request.f == "release" {
-            RELEASES_MAX
-        } else {
-            1
-        };
+        let is_lock_release = request.f == "release";
+        let attempts = if is_lock_release { RELEASES_MAX } else { 1 };
 
         for _ in 0..attempts {
             if should_give_up(last_response) {
@@ -181,7 +184,8 @@ async fn send_cleanup(
             if !outcome.is_info() {
                 last_response = Instant::now();
             }
-            if attempts == 1 || !matches!(outcome, Outcome::Fail(_)) {
+            let should_retry = is_lock_release && matches!(outcome, Outcome::Fail(_));
+            if !should_retry {
                 break;
             }
             sleep(RETRY_DELAY).await;

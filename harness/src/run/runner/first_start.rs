@@ -1,4 +1,8 @@
-//! Crashes during the first start, which happen before the cluster has ever served.
+//! Crashes nodes during their very first start, before the cluster has ever served.
+//!
+//! Each such fault waits until a starting node reaches a *crash point*, a particular operation on
+//! its disk, and crashes the node there. This tests whether a half-initialized node can start
+//! again.
 
 use super::context::RunContext;
 use super::injector::FaultInjector;
@@ -18,8 +22,9 @@ pub(super) async fn inject_crashes(
         }
         let report = injector.inject_alone(run, planned.clone()).await?;
 
-        // A sweep plans more crashes than a first start has crash points, so a crash that was not
-        // reached is recorded only if there is no other.
+        // A plan that tries every crash point cannot know how many there are, and lists too many
+        // crashes. An unreached crash thus only marks the end, and is recorded only if it is the
+        // first, to show that none happened.
         let is_reached = report.effect.is_installed();
         if is_reached || crashes.is_empty() {
             crashes.push(report);

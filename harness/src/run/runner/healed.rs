@@ -1,5 +1,5 @@
 //! The state of a cluster after its faults were healed: which faults remain, which nodes need a
-//! restart, and when the recovery bound begins.
+//! restart, and from when its recovery is timed.
 
 use super::context::RunContext;
 use crate::checks::{Circumstances, Symptom, backoff_ms, has_remaining_fault};
@@ -34,14 +34,16 @@ pub(super) fn restart_exited_nodes(
     run: &RunContext<'_>,
     reports: &[FaultReport],
 ) -> Result<bool, RunError> {
-    // Some nodes have requested a restart, or have crashed in a known way.
+    // First restart the nodes that are queued for it: those that requested a restart, and those
+    // whose crash the user has accepted as a known finding.
     let nodes = &run.deployed.nodes;
     let announce = |node, reason| run.live.announce_revival(node, reason);
     let mut has_restarted = run.cluster.revival.restart_waiting(&**nodes, &announce);
 
     let admin = run.deployed.fault_backends().admin;
     for node in Node::first(run.plan.cluster.nodes) {
-        // A member may have obeyed a removal that was never committed.
+        // A node may have exited because it was told to leave the cluster, although its removal was
+        // never committed. It is then still a member, and must run.
         if let Some(admin) = &admin {
             has_restarted |= admin.restart_if_left(node);
         }
@@ -50,8 +52,8 @@ pub(super) fn restart_exited_nodes(
         let State::Died(exit) = nodes.state(node) else {
             continue;
         };
-        let time = run.cluster.mortality.lock().time_of(&exit);
-        let time = time.unwrap_or_else(|| run.setting.clock.now());
+        let recorded_time = run.cluster.mortality.lock().time_of(&exit);
+        let time = recorded_time.unwrap_or_else(|| run.setting.clock.now());
         let exit = NodeDeath::new(time, exit);
         if Circumstances::during_run(reports).excuses(Symptom::Exit(&exit)) {
             let message = format!("{node} exited after its fault was healed; restarting it");
@@ -73,7 +75,9 @@ pub(super) fn last_heal(
     let ends = reports.iter().filter_map(|report| {
         let (_, mut end_ns) = report.window_ns?;
 
-        // A failed attempt to restore the members must not give a deadlocked cluster more time.
+        // A deadlocked cluster cannot undo a membership change, so that heal fails only after a
+        // long wait. Count from the start of the deadlock, or the wait would extend the time that
+        // the cluster gets to recover.
         if let Some(since) = deadlock_since
             && !report.healed
             && report.planned.fault.class() == FaultKind::Membership

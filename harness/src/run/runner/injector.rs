@@ -1,4 +1,8 @@
-//! Starts the nemesis thread, for the main phase or for a single fault outside it.
+//! Starts the thread that injects and heals faults (the nemesis) on behalf of a run's phases.
+//!
+//! Each such thread is one [`Injection`]. The main phase has one for all its faults. The other
+//! phases use a short one per fault, for example to crash a node during the cluster's first start,
+//! or to restart all nodes before the final reads.
 
 use super::context::RunContext;
 use super::prompt;
@@ -13,14 +17,16 @@ use ordeal_nemesis::internal::{EpisodeRecord, FaultReport, ScheduledFault};
 use parking_lot::Mutex;
 use std::sync::Arc;
 
-/// The planned duration of an unplanned fault, which also waits for its election or restart.
+/// The duration of a fault that the plan does not list. It can be this short because the injection
+/// also waits for the election or the restart that the fault causes.
 const UNPLANNED_FAULT_MS: u64 = 10;
 
 /// The state that all injections of a run share.
 pub(super) struct FaultInjector {
     /// The recorder of `faults.jsonl`.
     lines: Recorder<FaultLine>,
-    /// The episodes that the nemesis thread has run.
+    /// The episodes that the nemesis thread has finished. An episode repeats one dangerous
+    /// situation for several rounds, and then lets the cluster recover.
     episodes: Arc<Mutex<Vec<EpisodeRecord>>>,
 }
 
@@ -42,12 +48,14 @@ impl FaultInjector {
         std::mem::take(&mut self.episodes.lock())
     }
 
-    /// Starts injecting the faults of the main phase. Power losses add to `lost_files`.
+    /// Starts injecting the faults of the main phase. Each power loss appends the files in which it
+    /// destroyed unsynced data to `lost_files`.
     pub(super) fn start_main(
         &self,
         run: &RunContext<'_>,
         lost_files: Arc<Mutex<Vec<LostFiles>>>,
     ) -> Result<Injection, RunError> {
+        // The crashes during the cluster's first start have been injected before this phase.
         let mut plan = run.plan.clone();
         plan.faults
             .retain_scheduled(|planned| !planned.fault.is_in_first_start());
@@ -63,11 +71,15 @@ impl FaultInjector {
         let plan = Variants::of(&run.plan).with_only_fault(planned);
         let injection = self.start(run, plan, Arc::default())?;
         let mut reports = injection.finish().await?.records;
+        // The plan had exactly one fault, so there is exactly one report.
         Ok(reports.swap_remove(0))
     }
 
-    /// Injects a brief fault that the plan does not list, and waits until it has been healed. The
-    /// fault is given by its `notation`, acts on `group`, and gets an id after the `earlier` ones.
+    /// Injects a brief fault that the plan does not list, and waits until it has been healed.
+    ///
+    /// `notation` is the fault as a user would write it, such as `kill all`. Its words `all` and
+    /// `leader` refer to the replication group `group`, or to the whole cluster if that is `None`.
+    /// The fault gets an id above those of the `earlier` faults.
     pub(super) async fn inject_unplanned(
         &self,
         run: &RunContext<'_>,
@@ -77,6 +89,7 @@ impl FaultInjector {
     ) -> Result<FaultReport, RunError> {
         let model = run.plan.cluster.model();
         let mut fault = model.parse(notation).expect("the notation is valid");
+        // If all nodes have the same role, the only group is the whole cluster and needs no name.
         let has_several_roles = model.topology.roles.len() > 1;
         fault.scope = group.filter(|_| has_several_roles).map(str::to_owned);
 
@@ -98,8 +111,12 @@ impl FaultInjector {
         lost_files: Arc<Mutex<Vec<LostFiles>>>,
     ) -> Result<Injection, RunError> {
         let setting = run.setting;
+        // In an interactive session, the nemesis thread takes its steps from the user's prompt.
+        let is_interactive = plan.faults.source() == FaultSource::Prompt;
+        let session = prompt::access(run).filter(|_| is_interactive);
+
         Injection::start(InjectionContext {
-            session: prompt::access(run).filter(|_| plan.faults.source() == FaultSource::Prompt),
+            session,
             plan,
             time_for_faults: setting.time_for_faults(),
             backends: run.deployed.fault_backends(),

@@ -1,4 +1,8 @@
-//! Creates the deployment of a run and its monitors, and connects them to the event stream.
+//! Prepares a run up to the point at which its nodes can start.
+//!
+//! This creates the deployment (the nodes' machines and the fault backends) and the monitors (the
+//! background tasks that watch the nodes). Monitors publish what they see to one event stream,
+//! whose subscribers record the events, log elections and report violations.
 
 use super::context::RunContext;
 use super::monitors::Monitors;
@@ -156,9 +160,11 @@ fn violation_watcher(plan: &Plan, setting: &RunSetting, cluster: Arc<ClusterView
     let known = LiveKnown::new(&setting.known, setting.directory.path());
 
     Box::new(move |event| {
+        // An error that the user has accepted as a known finding must not stop the run.
         if Signature::of_event(event).is_some_and(|error| known.covers(&error)) {
             return;
         }
+        // A correct node may log an error under some faults, such as a failing disk.
         let may_be_excused = || cluster.mortality.lock().may_excuse(Symptom::Report(event));
         if is_watching && event.kind.is_violation() && !may_be_excused() {
             // Only the first violation is kept.
@@ -167,7 +173,8 @@ fn violation_watcher(plan: &Plan, setting: &RunSetting, cluster: Arc<ClusterView
     })
 }
 
-/// Returns a subscriber that sets `is_set_up` at the first `setup_complete`.
+/// Returns a subscriber that sets `is_set_up` at the first `setup_complete`, the message with which
+/// a system that uses an Antithesis SDK announces that it is ready.
 fn setup_watcher(is_set_up: Arc<AtomicBool>) -> Subscriber {
     Box::new(move |event| {
         if event.kind == NodeEventKind::SetupComplete {
@@ -176,7 +183,8 @@ fn setup_watcher(is_set_up: Arc<AtomicBool>) -> Subscriber {
     })
 }
 
-/// Returns a subscriber that logs each node that reports itself as leader, if `plan` asks for that.
+/// Returns a subscriber that logs each node that reports itself as leader. It logs only in an
+/// interactive session, in which the user types the steps.
 fn election_announcer(plan: &Plan, live: Arc<Live>) -> Subscriber {
     let is_wanted = plan.faults.source() == FaultSource::Prompt;
     let topology = plan.cluster.topology();
@@ -187,7 +195,8 @@ fn election_announcer(plan: &Plan, live: Arc<Live>) -> Subscriber {
         let NodeEventKind::Status { role, term, group } = &event.kind else {
             return;
         };
-        // A node with shards is announced for each shard that it leads, and not as a whole.
+        // A node with shards reports a status for each shard, with its name in `group`, and one for
+        // itself. Only the shards have leaders, so the node's own status is skipped.
         if !is_wanted || role != "leader" || group.is_some() != topology.has_shards(node) {
             return;
         }
@@ -195,7 +204,8 @@ fn election_announcer(plan: &Plan, live: Arc<Live>) -> Subscriber {
         if let Some(group) = group {
             live.log("leader", format!("{node}, group {group}"));
         } else if let Some(term @ 1..) = term {
-            // A deposed leader claims its old term again when it resumes.
+            // Announce each term once, because a deposed leader that was paused claims its old term
+            // again when it resumes.
             let is_new = announced.lock().insert((node, *term));
             if is_new {
                 live.log("leader", format!("{node}, term {term}"));

@@ -1,4 +1,7 @@
-//! The main phase, in which faults are injected while the workers run.
+//! The main phase, in which faults are injected while the workers send the workload's requests.
+//!
+//! The phase ends when its time is up, when the faults have run out, or early, for example at a
+//! violation. It then heals all faults, and only afterward stops the workers.
 
 use super::context::RunContext;
 use super::deadlock::{self, HealResult};
@@ -51,7 +54,8 @@ impl MainRecord {
     }
 }
 
-/// The main phase. In a session, it replaces the plan in `run` by the recorded scenario.
+/// The main phase. In an interactive session, it replaces the plan in `run` by one that repeats the
+/// steps that the user typed.
 pub(super) struct MainPhase<'r, 'a> {
     run: &'r mut RunContext<'a>,
     injector: &'r FaultInjector,
@@ -80,6 +84,7 @@ impl<'r, 'a> MainPhase<'r, 'a> {
         earlier: Vec<FaultReport>,
     ) -> Result<(MainRecord, HealedFaults), RunError> {
         let setting = self.run.setting;
+        // A limit on the whole run may leave less time than the plan asks for.
         let planned_time = self.run.plan.phases.time.0;
         let shortened_time = setting
             .time_for_faults()
@@ -106,11 +111,13 @@ impl<'r, 'a> MainPhase<'r, 'a> {
         setting.declaration_error.check()?;
 
         let mut faults = self.finish(earlier, heal).await?;
+        // The alarm means that evidence could not be written, so the run cannot be checked.
         if setting.directory.alarm().is_raised() {
             return Err(RunError::InterruptedEarly);
         }
         if has_used_prompt {
-            // The time at the prompt must not count toward the recovery bound.
+            // The cluster's recovery is timed from `last_heal`. Move that to the end of this phase,
+            // so that the time that the user spent at the prompt does not count.
             faults.last_heal = faults.last_heal.max(self.record.healed);
         }
         Ok((self.record, faults))
@@ -127,7 +134,8 @@ impl<'r, 'a> MainPhase<'r, 'a> {
             Some(result) = self.workers.join_next() => result?,
             () = injection.ended() => {}
             () = run.cluster.died_out() => record.interrupted = Some(DIED_OUT.to_owned()),
-            // The error is returned after the faults have been healed.
+            // The target's description has proved wrong. `execute` returns that error after it has
+            // healed the faults.
             () = run.setting.declaration_error.raised() => {}
             () = run.setting.interrupt.requested() => {
                 record.interrupted = Some(SIGNALED.to_owned());
@@ -164,6 +172,7 @@ impl<'r, 'a> MainPhase<'r, 'a> {
             result?;
         }
 
+        // The recovery is timed from the last heal, or from now if a node has only just restarted.
         let has_restarted = healed::restart_exited_nodes(run, &reports)?;
         let now = run.setting.clock.now();
         self.record.healed = now;
@@ -201,6 +210,7 @@ impl<'r, 'a> MainPhase<'r, 'a> {
 async fn stopping_violation(run: &RunContext<'_>) -> String {
     let violation = run.setting.violation.wait().await;
     run.live.announce_violation(violation);
+    // Programs that the user ran from the prompt are not in the history, and may be the cause.
     if let Some(interaction) = &run.setting.interaction
         && let Some(&since) = interaction.first_exec.get()
     {

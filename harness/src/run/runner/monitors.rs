@@ -15,7 +15,9 @@ use tokio::task::spawn_blocking;
 
 /// The tasks that run from before the first node starts until the nodes stop.
 pub(super) struct Monitors {
+    /// The threads that poll each node's status.
     pub(super) observers: ClusterObservers,
+    /// The checks of the protocol steps that the nodes report.
     pub(super) audit: Audit,
     /// The stream to which the monitors publish the nodes' events.
     pub(super) stream: EventStream,
@@ -25,6 +27,7 @@ pub(super) struct Monitors {
     pub(super) output: Option<OutputMonitor>,
     /// The recorder of when the nodes' output arrives, if they run on this machine.
     pub(super) log_times: Option<LogTimes>,
+    /// The task that measures whether the machine is overloaded.
     pub(super) load_monitor: LoadMonitor,
 }
 
@@ -40,6 +43,7 @@ impl Monitors {
         cluster: &ClusterView,
         record: &mut RunRecord,
     ) -> Result<Audit, RunError> {
+        // Collect what the reports need to know about the machine and the fault backends.
         record.machine_load = self.load_monitor.stop().await?;
         record.facts.extend(deployed.irregularity());
         record.denials = deployed.denials();
@@ -49,7 +53,8 @@ impl Monitors {
         record.crash_points = crash_points.map(|points| points.seen()).unwrap_or_default();
 
         let shutdown = spawn_blocking(move || {
-            // The polls end before the nodes stop, and the readers of their output afterward.
+            // Stop the polls before the nodes, so that the shutdown is not recorded as silence.
+            // Stop the readers of the output after the nodes, so that they get the last lines.
             let digests_compared = self.observers.stop();
             let earlier_deaths = deployed.deaths().len();
             let stopped = deployed.stop();
@@ -57,8 +62,11 @@ impl Monitors {
             drop(self.log_times);
 
             let mut deaths = deployed.deaths();
-            for late in &mut deaths[earlier_deaths..] {
-                late.death.status.push_str(", during the final shutdown");
+            for during_shutdown in &mut deaths[earlier_deaths..] {
+                during_shutdown
+                    .death
+                    .status
+                    .push_str(", during the final shutdown");
             }
             stopped.map(|()| (deaths, digests_compared))
         });

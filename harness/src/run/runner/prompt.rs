@@ -1,4 +1,7 @@
-//! Connects a run to its prompt, if it has one.
+//! Connects a run to its interactive prompt, if it has one.
+//!
+//! A run has a prompt in two cases: in a *session*, in which the user types the steps, and if the
+//! user has asked to *pause* at the first violation and examine the frozen nodes.
 
 use super::context::RunContext;
 use crate::plan::Plan;

@@ -1,4 +1,9 @@
 //! The recovery phase, which tests whether every node serves again after the last heal.
+//!
+//! The *probe* sends a write and a read to every node until both succeed. Meanwhile, status polls
+//! must show that every replication group works. All of that must happen within the plan's
+//! *recovery bound*. A node or group that misses it has *stalled*. This phase only records the
+//! outcome, and the checks judge it later.
 
 mod group_watch;
 
@@ -156,8 +161,9 @@ impl<'r> Recovery<'r> {
         Ok(self.record)
     }
 
-    /// Repeats a successful recovery after the closing steps, whose faults are `closing_faults`.
-    /// Returns the record of the new recovery if it fails, and otherwise that of the first.
+    /// Repeats a successful recovery after `closing_faults`, the leader changes and restarts that
+    /// precede the final reads. Returns the record of the new recovery if it fails or is skipped,
+    /// and otherwise that of the first.
     pub(super) async fn repeat_after(
         mut self,
         closing_faults: Vec<FaultReport>,
@@ -176,7 +182,8 @@ impl<'r> Recovery<'r> {
         }
 
         first.stalled_until_restart = first.stalled_until_restart.or(second.stalled_until_restart);
-        // With a loss window, the closing faults may lose writes, so the checks need their times.
+        // A target with a loss window may lose the writes that it acknowledged around a fault. The
+        // checks then need the times of the closing faults too.
         if run.plan.checks.guarantees.loss_window.is_some() {
             first.faults.reports = second.faults.reports;
         }
@@ -194,6 +201,9 @@ impl<'r> Recovery<'r> {
     }
 
     /// Restarts the nodes whose clock a heal has stepped back, and probes again if there are any.
+    ///
+    /// Healing a clock that was ahead moves it backward, which can stall the timers of a correct
+    /// process. Such a stall is recorded, but the probe after the restart is the one that counts.
     async fn retry_after_clock_steps(&mut self) -> Result<(), RunError> {
         let run = self.run;
         let faults = &mut self.record.faults;
@@ -253,6 +263,8 @@ impl<'r> Recovery<'r> {
         let clock = &run.deadline_clock;
         let bound = run.plan.phases.recovery_bound.0;
         let last_heal = self.record.faults.last_heal;
+        // `halt` is the reason why the episodes ended early, if they did. A cluster that has
+        // already failed to recover in one of them may get a shorter deadline.
         let halt = self.episodes.last().and_then(|episode| episode.halt);
 
         let start = clock.real.now().max(last_heal);
@@ -291,6 +303,8 @@ impl<'r> Recovery<'r> {
         deadline: Deadline,
     ) -> Result<(), RunError> {
         let run = self.run;
+        // The two sides signal each other. `probes_ended` tells the watch that the probes are done,
+        // and `stop_probes` tells the probes that the watch has ended, as it does at the deadline.
         let probes_ended = CancellationToken::new();
         let stop_probes = probes_ended.child_token();
 
@@ -333,6 +347,7 @@ impl<'r> Recovery<'r> {
             stalled.extend(episode.unserved_shards.iter().cloned());
         }
 
+        // An unproven shard has shown neither a recovery nor a failure.
         let mut unproven = probe.unproven();
         unproven.retain(|name| !stalled.contains(name));
         self.record.unproven_groups = unproven;
@@ -405,6 +420,7 @@ fn node_status(run: &RunContext<'_>, node: Node) -> NodeStatus {
     NodeStatus {
         node: node.to_string(),
         role: view.map(|view| view.role.clone()),
+        // A target without terms reports 0.
         term: view.map(|view| view.term).filter(|term| *term > 0),
         applied: view.and_then(|view| view.applied),
         last: view.and_then(|view| view.applied.and(Some(view.last))),

@@ -1,5 +1,8 @@
-//! The probe of a cluster with shards. It tries one key after another, until every node has served
-//! a write and a read of every shard.
+//! Tests whether a cluster with shards serves. A shard is a part of the keys with its own replicas.
+//!
+//! The harness cannot choose a key's shard, and learns it only from the responses. The probe
+//! therefore tries one key after another, until every node has served a write and a read of every
+//! shard.
 
 use super::context::RunContext;
 use super::probers::ProbeNumbers;
@@ -71,7 +74,7 @@ impl ShardProbe {
         last_heal: Time,
     ) -> Option<Arc<Self>> {
         let shards = run.cluster.shards.clone();
-        // A target with shards always has one in focus.
+        // The focus is the shard on which faults act. Only a target without shards has none.
         shards.focus()?;
 
         Some(Arc::new(ShardProbe {
@@ -99,7 +102,8 @@ impl ShardProbe {
             ..Progress::default()
         };
         let count = KEYS_PER_SHARD * progress.pending.len().max(1);
-        // Each variant of the probe uses another key.
+        // A variant is a number from which the workload derives a key. A variant that fails goes to
+        // the back of the queue, and is retried.
         let mut variants = VecDeque::from_iter((0..).take(count));
 
         while !should_give_up()
@@ -135,8 +139,8 @@ impl ShardProbe {
         Ok(served_at)
     }
 
-    /// Returns the shards that failed through a node that served others. A node that served nothing
-    /// has failed itself.
+    /// Returns the shards that failed through a node that served other shards. If a node served
+    /// nothing at all, that is a failure of the node, and shows nothing about any shard.
     pub(super) fn unserved(&self) -> BTreeSet<String> {
         let results = self.results.lock();
         let working = results

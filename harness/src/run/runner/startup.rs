@@ -58,6 +58,7 @@ impl<'r> Startup<'r> {
         self.set_up(probers.count()).await?;
         require_empty_keys(run, &self.timer, probers).await?;
 
+        // With several roles, the leader may be a node that serves no clients.
         let has_one_leader =
             run.cluster.reports_leader() && run.plan.cluster.topology().roles.len() == 1;
         let mut last_failure = None;
@@ -113,8 +114,9 @@ impl<'r> Startup<'r> {
             return NO_LEADER.to_owned();
         }
 
-        // If no status has arrived, a node may well lead. The client may not know the request,
-        // because keys such as `[admin]` select protocol 2 without naming it.
+        // If no node has returned a status, one may well lead, and the client may just not know the
+        // status request. Its name differs between the two versions of the client protocol, and
+        // keys such as `[admin]` in `target.toml` select version 2 implicitly.
         let is_silent = |node| cluster.view(node).is_none();
         let reason = match &plan.cluster.system {
             Some(system) if Node::first(plan.cluster.nodes).all(is_silent) => {

@@ -1,5 +1,8 @@
 //! Runs the Antithesis test commands that a target has instead of a client.
 //!
+//! A test command is an executable in a node's container, and a *template* is a directory of them.
+//! The prefix of a command's name says when it runs. *Drivers* are the commands that generate load.
+//!
 //! ```text
 //!   start ─▶ setup_complete ─▶ first_ ─▶ drivers, anytime_ ─▶ recovery ─▶ eventually_ or finally_
 //!                                        └ faults, then healed ┘

@@ -1,4 +1,5 @@
-//! The tasks that run the workload, from the warm-up to the end of the main phase.
+//! The workers: the tasks that send the workload's requests, each to one node, from the warm-up to
+//! the end of the main phase.
 
 use super::context::RunContext;
 use crate::plan::{Pacing, Plan, PlannedWorkers};
@@ -40,6 +41,8 @@ impl Workers {
             requests_end: setting.limit.map(Limit::requests_end),
             deadlines: Deadlines::of(plan),
             has_sessions: plan.checks.guarantees.needs_sessions(),
+            // Episodes (`Pacing::Rounds`) advance on acknowledged writes. If their workload has no
+            // writes, any response must count instead.
             has_writes: plan.faults.pacing() != Pacing::Rounds
                 || setting.workload.kinds().contains(&Kind::Write),
             stride: PlannedWorkers::of(plan).process_stride(),
@@ -58,7 +61,8 @@ impl Workers {
         &self.context
     }
 
-    /// Makes later sessions use the timeouts and the number of workers in `plan`.
+    /// Makes later sessions use the timeouts in `plan`, and its stride: the step between the
+    /// successive process ids of one worker, which depends on the number of workers.
     pub(super) fn adopt_pace(&mut self, plan: &Plan) {
         self.context.stride = PlannedWorkers::of(plan).process_stride();
         self.context.deadlines = Deadlines::of(plan);

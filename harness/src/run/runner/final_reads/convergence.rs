@@ -25,8 +25,9 @@ const ROUND_DELAY: Duration = Duration::from_millis(100);
 /// not queried.
 type Results = Option<Vec<Value>>;
 
-/// Repeats each read in `requests` on every node that has `served` the recovery probe, until all
-/// agree on its result. Gives up if no further read has converged within the recovery bound.
+/// Repeats each read in `requests` until all nodes agree on its result. Only the nodes that have
+/// `served` again after the last heal take part. Gives up if no further read has converged within
+/// the recovery bound, the time that a cluster may take to recover.
 ///
 /// Returns the outcome, whose time counts from `healed`, or `None` if no read can be repeated.
 pub(super) async fn converge(
@@ -37,8 +38,8 @@ pub(super) async fn converge(
     healed: Time,
 ) -> Result<Option<Convergence>, RunError> {
     run.live.phase("convergence");
-    // A read that changes later ones could hide a stale final read, so only the settle time
-    // applies.
+    // In some workloads a read affects later reads, so repeating it here could hide a stale final
+    // read. Those runs rely on the caller's fixed wait instead, as do runs in which no node serves.
     if !run.plan.capabilities().can_repeat_reads || served.iter().all(Option::is_none) {
         return Ok(None);
     }
@@ -53,8 +54,8 @@ pub(super) async fn converge(
     let mut last_progress = Instant::now();
     loop {
         let results = read_round(run, probers, &pending, served, deadline).await?;
-        let differing = (0..pending.len()).filter(|index| !agree(&results, *index));
-        let differing = Vec::from_iter(differing.map(|index| pending[index].clone()));
+        let differing_indexes = (0..pending.len()).filter(|index| !agree(&results, *index));
+        let differing = Vec::from_iter(differing_indexes.map(|index| pending[index].clone()));
         if differing.len() < pending.len() {
             last_progress = Instant::now();
         }

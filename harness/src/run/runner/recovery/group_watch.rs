@@ -1,7 +1,9 @@
 //! Decides from the status polls whether each replication group has recovered.
 //!
-//! The probe's requests cannot show that for every group: some roles serve no clients, and a client
-//! that finds the leader by itself can succeed although its own node does not work.
+//! The recovery phase also *probes* nodes with a write and a read, but that cannot show the state
+//! of every group: some roles serve no clients, and a client that finds the leader by itself can
+//! succeed although its own node does not work. A group that has not recovered is *stalled*, and a
+//! node that does not respond to polls is *silent*.
 
 use crate::finding::facts::StalledGroup;
 use crate::run::cluster_view::ClusterView;
@@ -38,7 +40,8 @@ impl GroupWatch {
         let topology = run.plan.cluster.topology();
         let is_leader_probed = topology.roles.len() <= 1 && run.plan.capabilities().has_history;
 
-        // If the probes cover the only group, its status adds something only if it names a leader.
+        // If the probes already cover the only group, watch it only if it reports a leader. Its
+        // clients may then follow that leader, and so hide a node that does not work.
         let mut groups = topology.groups();
         if is_leader_probed {
             groups.retain(|group| run.cluster.reports_leader() && topology.reports_leader(group));

@@ -11,7 +11,8 @@ use std::path::Path;
 /// The number of lines that are quoted from the log of a node that exited.
 const LOG_LINES: usize = 10;
 
-/// Returns an error if a declaration is wrong, a node has exited or the run was interrupted.
+/// Returns an error if the target's description has proved wrong, a node has exited, or the run was
+/// interrupted.
 pub(in crate::run::runner) fn check_startup(run: &RunContext<'_>) -> Result<(), RunError> {
     run.setting.declaration_error.check()?;
     check_no_exit(run)?;
@@ -36,7 +37,7 @@ pub(in crate::run::runner) fn check_no_exit(run: &RunContext<'_>) -> Result<(), 
 }
 
 /// Returns an error if a node's seeded defects differ from the plan's, so that a run cannot
-/// silently test the wrong configuration.
+/// silently test the wrong configuration. Those defects are bugs that can be enabled on purpose.
 pub(super) fn check_defects(run: &RunContext<'_>) -> Result<(), RunError> {
     let planned = &run.plan.cluster.defects;
     match run.cluster.find_defect_mismatch(planned) {
@@ -49,12 +50,14 @@ pub(super) fn check_defects(run: &RunContext<'_>) -> Result<(), RunError> {
     }
 }
 
-/// Quotes the line that best explains `death`, and the end of `log`, because that line is a guess.
+/// Quotes the line of output that best explains `death`. The choice of that line is a guess, so the
+/// end of `log` is quoted as well.
 fn quote_output(death: &UnexpectedExit, log: &Path) -> String {
     let cause = format!("{}; see {}", NodeOutput::from(death), log.display());
     let lines = Vec::from_iter(log_excerpt(log, LOG_LINES).lines().map(str::to_owned));
 
-    // A campaign quotes only the last two lines of the message, so they must have the cause.
+    // A campaign, which executes many runs, shows only the last two lines of a run's error. The
+    // cause is therefore appended, unless it is already among the last two lines of the log.
     let mut last_lines = lines.iter().rev().take(2);
     let ends_with_cause = last_lines.any(|line| death.exit_message() == Some(line.as_str()));
     match lines.as_slice() {

@@ -23,6 +23,7 @@ pub(in crate::run::runner) async fn await_members(
     run: &RunContext<'_>,
     probers: &mut Probers,
 ) -> Result<(), RunError> {
+    // Such a plan tests crashes of a new installation, so its faults must not wait any longer.
     if run.plan.phases.crash_first_start {
         return Ok(());
     }
@@ -80,6 +81,7 @@ async fn write_to_every_node(
 
 /// Waits until every shard has served, and lets the seed choose the one on which faults act.
 async fn await_shards(run: &RunContext<'_>, probers: &mut Probers) -> Result<(), RunError> {
+    // The probe tests whether shards serve after a given time. Here, any time in the run counts.
     let run_start = Time::default();
     let Some(probe) = ShardProbe::new(run, probers.numbers(), RunPhase::WarmUp, run_start) else {
         return Ok(());

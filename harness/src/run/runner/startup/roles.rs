@@ -1,5 +1,9 @@
 //! Starts a cluster's roles in their order.
 //!
+//! A role is a set of nodes that run the same program, and its `after` names the roles that must be
+//! up before it starts. A node is *ready* once it responds to status polls. To *bootstrap* is to
+//! run the one-time initialization commands that the target declares.
+//!
 //! ```text
 //!   waiting ──the roles in its `after` are complete──▶ started ──ready, bootstrapped──▶ complete
 //! ```
@@ -47,6 +51,7 @@ impl<'r> RoleStarter<'r> {
         let mut predecessors = BTreeSet::new();
         for role in &topology.roles {
             let mut members = topology.members(Some(&role.name));
+            // A role's name can also be that of a group, which includes nodes of other roles.
             members.retain(|node| topology.role_of(*node) == role);
             let lifecycle = run.deployed.nodes.lifecycle(members[0]);
 
@@ -113,6 +118,7 @@ impl<'r> RoleStarter<'r> {
     /// Returns true if another role or a later step depends on the nodes of `role` being ready.
     fn must_become_ready(&self, role: &Role) -> bool {
         let tasks = &self.run.deployed.nodes.tasks;
+        // Bootstrap commands are numbered from 0, so a target that has any has that one.
         let steps = [
             Task::Ready,
             Task::BootstrapRole(0),
@@ -128,7 +134,7 @@ impl<'r> RoleStarter<'r> {
     fn start_members(&self, role: &Role) -> Result<(), RunError> {
         let nodes = &self.run.deployed.nodes;
         for &node in &role.members {
-            // A fault of the first start may have started some already.
+            // A fault that crashes nodes during their first start may have started some already.
             if matches!(nodes.state(node), State::Absent | State::Ended { .. }) {
                 nodes.start(node)?;
             }

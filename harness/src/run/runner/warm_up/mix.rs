@@ -1,5 +1,7 @@
-//! Extends the warm-up until each workload of a mix has enough operations to be checked. The
-//! episodes that follow do not guarantee that.
+//! Extends the warm-up until each workload of a mix has enough operations to be checked.
+//!
+//! A *mix* runs several workloads, its components or parts, in one history. Each episode of the
+//! main phase focuses the clients on a few of them, so some might otherwise never be used.
 
 use crate::custom::OperationKinds;
 use crate::finding::details;
@@ -20,7 +22,7 @@ const ROUNDS_MAX: usize = 5;
 
 /// Runs the workloads of a mix until each has a write and a conclusive consistency check.
 pub(super) async fn use_each_workload(run: &RunContext<'_>) {
-    // Only episodes can leave a workload out, because each focuses the clients on a few of them.
+    // `Pacing::Rounds` means that the plan has episodes. Only those can leave a workload out.
     if run.plan.faults.pacing() != Pacing::Rounds {
         return;
     }
@@ -32,6 +34,7 @@ pub(super) async fn use_each_workload(run: &RunContext<'_>) {
     let _ = tokio::time::timeout(time_max, run_rounds(run)).await;
 
     let traffic = &run.control.traffic;
+    // Return the clients to all workloads and to their normal rate.
     traffic.focus(Vec::new(), false);
     traffic.set_awaited(false);
 }
@@ -55,7 +58,8 @@ async fn run_rounds(run: &RunContext<'_>) {
         let history = history_so_far(&run.setting.directory);
         let inconclusive = inconclusive(mix, &history);
         let written = written(mix, &history);
-        // A mix with phases assigns no operation to a component.
+        // A mix with phases does not attribute operations to its components, so `written` stays
+        // empty. The missing writes then show nothing.
         let is_unwritten = |name: &str| !written.is_empty() && !written.contains(name);
 
         let mut lacking = parts.clone();

@@ -1,5 +1,9 @@
-//! Measures the speed of the system at the start of the warm-up. The standard workers send their
-//! first requests back to back, in batches, until one shows that the plan's pace suits the system.
+//! Measures the speed of the system at the start of the warm-up, so that the plan's *pace* (its
+//! request rate and timeouts) can be adapted to it.
+//!
+//! The standard workers, which exclude the extra ones such as readers, send their first requests
+//! back to back, in batches. That ends when a batch shows that the plan's pace suits the system, or
+//! when further batches are unlikely to be faster.
 
 use crate::plan::{Measurable, Measurement, Pace, Plan, PlannedWorkers};
 use crate::run::error::RunError;
@@ -105,7 +109,9 @@ impl Timings {
             latencies.add(nanos(*latency));
         }
 
-        // By Little's law. The time that clients take to start is thus left out.
+        // By Little's law, throughput is the number of concurrent requests divided by their mean
+        // latency. Unlike a count per elapsed time, this leaves out the time that clients take to
+        // start.
         let busy_us = self.busy.as_micros().max(1);
         let throughput = (workers * self.latencies.len()) as u128 * 1_000_000 / busy_us;
         Some(Measurement {
@@ -153,7 +159,8 @@ pub(super) async fn measure(
     plan: &Plan,
     time_max: Duration,
 ) -> Result<Option<Measurement>, RunError> {
-    // The user may have set the rate to protect the system, and one request shows the latency.
+    // A rate that the user has set may protect the system, so do not exceed it with full batches.
+    // Only the timeout is left to derive, and one request per worker shows the latency.
     if !Pace::of(plan).measures(Measurable::Rate) {
         return batch(workers, 1).await;
     }
@@ -161,7 +168,8 @@ pub(super) async fn measure(
     let start = Instant::now();
     let mut best = Best::default();
     while let Some(measurement) = batch(workers, BATCH_REQUESTS).await? {
-        if Pace::of(plan).plan_for(measurement).clients == plan.clients {
+        let suits_plan = Pace::of(plan).plan_for(measurement).clients == plan.clients;
+        if suits_plan {
             return Ok(Some(measurement));
         }
 
