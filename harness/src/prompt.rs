@@ -1,5 +1,5 @@
-//! The prompt of a session or of a paused run. It reads lines and prints replies, and knows nothing
-//! about the cluster.
+//! The prompt at which a user controls a run: either an interactive session, or a run that has
+//! paused at a violation. It reads lines and prints replies, and knows nothing about the cluster.
 //!
 //! ```text
 //!   line editor ─┐                                  ┌─▶ text
@@ -145,7 +145,7 @@ impl Prompt {
         *self.activity.lock() == Activity::Cancelled
     }
 
-    /// Lets a cancelled line clean up after itself.
+    /// Withdraws the cancellation of the current line, so that it can still heal its faults.
     pub(crate) fn resume_line(&self) {
         *self.activity.lock() = Activity::Executing;
     }

@@ -1,4 +1,4 @@
-//! Finds the words that can continue a line.
+//! Tab completion: finds the words that can continue a line at the prompt.
 
 use super::request::first_words;
 use ordeal_nemesis::internal::Vocabulary;
@@ -7,12 +7,13 @@ use std::collections::BTreeSet;
 /// The names that depend on the cluster, or on earlier lines.
 #[derive(Debug, Default)]
 pub(crate) struct Names {
-    /// The nodes, and the placeholders of roles and `let` steps.
+    /// The nodes, and the `$name` placeholders that roles and `let` steps define for them.
     pub(crate) nodes: BTreeSet<String>,
     /// The faults that the target declares.
     pub(crate) custom_faults: BTreeSet<String>,
     /// The names that faults were given with `as`.
     pub(crate) injected: BTreeSet<String>,
+    /// The themes, which are the predefined fault scripts that `play` runs.
     pub(crate) themes: BTreeSet<String>,
 }
 
@@ -26,9 +27,10 @@ impl Names {
         (start, words.into_iter().collect())
     }
 
+    /// Returns all words that may follow the `earlier` words of a line.
     fn words_after(&self, earlier: &[&str]) -> BTreeSet<String> {
         let vocabulary = Vocabulary::of_steps();
-        let none = BTreeSet::new();
+        let no_names = BTreeSet::new();
         let mut nodes = self.nodes.clone();
         nodes.extend(
             vocabulary
@@ -38,20 +40,20 @@ impl Names {
         );
 
         let (keywords, names) = match earlier {
-            [] => (first_words(), &none),
+            [] => (first_words(), &no_names),
             ["inject" | "admin"] => (vocabulary.faults, &self.custom_faults),
-            ["wait" | "expect"] => (vocabulary.conditions, &none),
-            ["wait" | "expect", "leader"] => (vec!["is", "within"], &none),
+            ["wait" | "expect"] => (vocabulary.conditions, &no_names),
+            ["wait" | "expect", "leader"] => (vec!["is", "within"], &no_names),
             ["wait" | "expect", "leader", "is"] => (vec!["not"], &nodes),
-            ["wait" | "expect", "no"] => (vec!["leader", "ok"], &none),
-            ["wait" | "expect", "term"] => (vec!["same"], &none),
+            ["wait" | "expect", "no"] => (vec!["leader", "ok"], &no_names),
+            ["wait" | "expect", "term"] => (vec!["same"], &no_names),
             ["heal"] => (vec!["all"], &self.injected),
             ["await"] => (Vec::new(), &self.injected),
-            ["hold" | "resume"] => (vec!["the workload"], &none),
+            ["hold" | "resume"] => (vec!["the workload"], &no_names),
             ["play"] => (Vec::new(), &self.themes),
             ["exec" | "shell"] => (vec!["client"], &nodes),
-            ["exec", _] => (vec!["--"], &none),
-            ["exec" | "shell" | "play" | "heal" | "await", ..] => (Vec::new(), &none),
+            ["exec", _] => (vec!["--"], &no_names),
+            ["exec" | "shell" | "play" | "heal" | "await", ..] => (Vec::new(), &no_names),
             _ => (Vec::new(), &nodes),
         };
         let keywords = keywords.into_iter().map(str::to_owned);

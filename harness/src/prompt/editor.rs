@@ -23,6 +23,8 @@ impl Completer for Completions {
         _: &Context<'_>,
     ) -> rustyline::Result<(usize, Vec<String>)> {
         let (start, mut words) = self.0.lock().complete(&line[..cursor]);
+
+        // A unique completion ends the word, as in a shell.
         if let [only] = &mut words[..] {
             only.push(' ');
         }
@@ -40,7 +42,8 @@ impl rustyline::Helper for Completions {}
 /// An editor that shows the live log above the line that is being typed.
 pub(super) struct LineEditor {
     editor: Editor<Completions, DefaultHistory>,
-    /// The queue of those lines, unless the terminal cannot redraw or the log goes elsewhere.
+    /// The queue of the log lines to print above the prompt. It is `None` if the terminal cannot
+    /// redraw the prompt, or if the log does not go to the terminal.
     log: Option<Sender<String>>,
 }
 
@@ -49,7 +52,7 @@ impl LineEditor {
         let config = Config::builder()
             .auto_add_history(true)
             .completion_type(CompletionType::List)
-            // Pasted lines then run one by one.
+            // Without bracketed paste, pasted lines arrive one by one, and each is a command.
             .bracketed_paste(false)
             .build();
         let mut editor = Editor::with_config(config)?;
@@ -58,7 +61,8 @@ impl LineEditor {
         if let Ok(mut printer) = editor.create_external_printer()
             && console::is_terminal()
         {
-            // The printer can block, which the threads of faults and observers must not.
+            // Printing can block, and the threads that log faults and statuses must not. They
+            // therefore queue their lines for a thread that only prints.
             let (sender, lines) = channel();
             let print_all = move || lines.iter().try_for_each(|line| printer.print(line));
             std::thread::Builder::new().spawn(print_all)?;

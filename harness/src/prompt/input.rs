@@ -1,6 +1,7 @@
 //! Reads lines on a thread of its own, so that a run can end while nobody types.
 //!
-//! The thread reads only on demand. In between, the terminal is free for `exec` and `shell`.
+//! The thread reads one line for each *demand*, a message that asks it to. In between, the terminal
+//! is free for the programs that the commands `exec` and `shell` start.
 
 use super::completion::Names;
 use super::editor::LineEditor;
@@ -89,7 +90,8 @@ fn read_edited(editor: &mut LineEditor) -> Input {
         Ok(line) => Input::Line(line),
         Err(ReadlineError::Interrupted) => Input::Interrupt,
         Err(ReadlineError::Eof) => Input::End,
-        // A key that is not UTF-8 is a mistake like any other.
+        // Input that is not UTF-8 must not end the prompt. Replace it with a line that the parser
+        // rejects like any other typing error.
         Err(ReadlineError::Io(error)) if error.kind() == ErrorKind::InvalidData => {
             Input::Line(char::REPLACEMENT_CHARACTER.into())
         }
@@ -99,6 +101,7 @@ fn read_edited(editor: &mut LineEditor) -> Input {
     }
 }
 
+/// Reads a line without an editor, as from a script.
 fn read_plain() -> Input {
     let mut line = Vec::new();
     let mut limited = io::stdin().lock().take(LINE_BYTES_MAX as u64);

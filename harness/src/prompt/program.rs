@@ -1,7 +1,8 @@
-//! Runs the program of an `exec` or `shell` line.
+//! Runs the program that the user starts at the prompt with `exec` or `shell`.
 //!
-//! The harness has no controlling terminal to pass on. A person's program therefore gets a new
-//! pseudo-terminal, as with ssh, on which Ctrl-C and job control work.
+//! In a script, the program's output is captured. For an interactive user, the program needs a
+//! terminal on which Ctrl-C and job control work. The harness has no controlling terminal to pass
+//! on, so it creates a pseudo-terminal and relays input and output, as ssh does.
 
 use super::terminal::TerminalMode;
 use crate::store::tail;
@@ -38,7 +39,8 @@ pub(crate) struct Finished {
 
 /// Runs `command` without input, until it exits or `stop` is requested.
 pub(crate) fn run_captured(mut command: Command, stop: &Stop) -> io::Result<Finished> {
-    // Unlike a pipe, a file does not have to be closed by processes that the command leaves behind.
+    // Capture the output in files in memory. Reading a pipe to its end would block for as long as a
+    // background process of the command keeps it open.
     let create = || memfd_create("output", MFdFlags::MFD_CLOEXEC).map(File::from);
     let stdout = create()?;
     let stderr = create()?;

@@ -1,4 +1,4 @@
-//! The reply to one line.
+//! The reply to one line that was entered at the prompt, as text or as JSON.
 
 use crate::output::exit::Exit;
 use serde::Serialize;
@@ -9,11 +9,11 @@ use std::fmt::{Display, Write as _};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Mistake {
-    /// It is malformed, or impossible in this cluster.
+    /// The line is malformed, or impossible in this cluster.
     Invalid,
-    /// It could not be completed.
+    /// The line's step could not be completed, as when a wait times out.
     Missed,
-    /// Its expectation did not hold, or its program failed.
+    /// The line's expectation did not hold, or its program failed.
     Failed,
 }
 
@@ -64,6 +64,7 @@ impl Reply {
         if let Some(mistake) = self.mistake {
             object["error"] = json!(mistake);
         }
+        // Escape every other character. JSON's `\u` escapes are UTF-16 code units.
         let mut line = String::new();
         for unit in object.to_string().encode_utf16() {
             match u8::try_from(unit) {

@@ -1,4 +1,7 @@
-//! Parses a line into steps, or into one of the commands that exist only at the prompt.
+//! Parses a line that was entered at the prompt.
+//!
+//! A line is either a *step*, in the language of scenario files (such as `inject kill n2`), or one
+//! of the commands that exist only at the prompt (such as `status`).
 
 use crate::config::names;
 use ordeal_nemesis::internal::{Step, Vocabulary, WrittenStep};
@@ -39,13 +42,14 @@ const REPEATED_STEPS_MAX: usize = 1000;
 pub(crate) enum Request {
     /// One step, the steps of a `repeat`, or none for a comment.
     Steps(Vec<Step>),
-    /// One round of the theme with this name or path.
+    /// One round of the theme, a predefined fault script, with this name or path.
     Play(String),
     Query(Query),
     Quit,
 }
 
-/// A request that is not saved in the scenario, and that also works on frozen nodes.
+/// A command that is not a step. It is not saved in the session's scenario, and it also works while
+/// the run is paused and its nodes are frozen.
 #[derive(Debug, PartialEq)]
 pub(crate) enum Query {
     Status,
@@ -88,6 +92,7 @@ impl Request {
             ["help", ..] => Query::Help,
             ["shell", place] => Query::Shell(place.into()),
             ["exec", place, "--", _, ..] => Query::Exec(place.into(), parse_program(line)?),
+            // A placeholder can have three words, as in `$leader of ROLE`.
             ["shell", chosen, "of", role] => {
                 Query::Shell(Place::Node(format!("{chosen} of {role}")))
             }
@@ -102,6 +107,8 @@ impl Request {
     }
 }
 
+/// Parses a line that matches no command. If it begins with the name of one, its arguments are
+/// wrong, and the error shows that command's usage.
 fn parse_step(first_word: &str, line: &str) -> Result<Request, String> {
     if let Some((name, arguments, _)) = COMMANDS.iter().find(|(name, ..)| *name == first_word) {
         let usage = format!("{name} {arguments}");
@@ -119,6 +126,7 @@ fn parse_table(line: &str) -> Result<Request, String> {
     }
 }
 
+/// Converts a step as a scenario file would have it into a request, and unrolls any `repeat`.
 fn expand(written: toml::Value) -> Result<Request, String> {
     let step = written.try_into::<WrittenStep>();
     let step = step.map_err(|error| error.message().to_owned())?;

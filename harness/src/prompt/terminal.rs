@@ -1,4 +1,5 @@
-//! The mode of the user's terminal.
+//! Saves and restores the settings of the user's terminal, which the line editor and interactive
+//! programs put into raw mode.
 
 use crate::output::console;
 use nix::libc::termios;
@@ -23,10 +24,12 @@ impl TerminalMode {
         Ok(tcsetattr(stdin(), SetArg::TCSANOW, &raw)?)
     }
 
-    /// Returns to these settings, and takes the live log back from the line editor.
+    /// Returns to these settings, and makes log lines go to stderr again instead of through the
+    /// line editor.
     pub(super) fn restore(&self) {
         console::divert_error_lines(None);
-        // Even a needless change would stop a background job.
+        // Write the settings only if they differ. If ordeal runs as a background job, any such
+        // write stops it with SIGTTOU.
         if Self::of_input().is_some_and(|current| current.0.c_lflag != self.0.c_lflag) {
             // This fails only if the terminal was closed.
             let _ = tcsetattr(stdin(), SetArg::TCSANOW, &self.0.into());
