@@ -97,7 +97,8 @@ use loaded_files::LoadedFiles;
 use recording::Recordings;
 use runner::Runner;
 
-/// Runs `plan`. On return, all evidence except `course.json` is on disk.
+/// Runs the `resolved` plan. On return, all evidence is on disk except `course.json`, the file for
+/// the returned run record.
 ///
 /// # Errors
 /// If the harness fails. Misbehavior of the target after startup is evidence, not an error.
@@ -106,13 +107,16 @@ pub(crate) async fn run(
     setting: &RunSetting,
 ) -> Result<Evidence, RunError> {
     let ResolvedPlan { plan, backends } = resolved;
+
+    // `measure` lists the client settings, such as the rate, that the warm-up will derive.
     let is_measured = !plan.clients.measure.is_empty();
     let mut evidence = guard::while_writable(setting, execute(plan, setting)).await?;
 
-    // Store the measured pace and the generated steps in the plan, so that replaying and shrinking
-    // repeat them.
+    // If the run has derived settings or generated steps, store the plan again with them, so that
+    // replaying and shrinking repeat them.
     let with_steps = Variants::of(&evidence.plan).with_generated_steps(&evidence.record.episodes);
-    if let Some(plan) = with_steps.or_else(|| is_measured.then(|| evidence.plan.clone())) {
+    let changed_plan = with_steps.or_else(|| is_measured.then(|| evidence.plan.clone()));
+    if let Some(plan) = changed_plan {
         let resolved = ResolvedPlan { plan, backends };
         setting
             .directory

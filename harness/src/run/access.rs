@@ -1,4 +1,6 @@
-//! The user's access to a live cluster: the commands that a session and a paused run share.
+//! Executes the prompt's commands that examine a live cluster: `status`, `logs`, `check`, `exec`
+//! and `shell`. They work both in an interactive session and in a run that has paused at a
+//! violation.
 
 mod check;
 mod exec;
@@ -32,7 +34,7 @@ use std::time::Duration;
 /// The interval between checks of whether a debugger has detached.
 const DEBUGGER_INTERVAL: Duration = Duration::from_millis(200);
 
-/// A function that returns the nodes of a placeholder.
+/// A function that returns the nodes to which a placeholder such as `$leader` refers.
 pub(super) type LookUp<'a> = &'a mut dyn FnMut(&str) -> Result<Vec<Node>, String>;
 
 /// The parts of a run that the commands of its prompt use.
@@ -90,7 +92,8 @@ impl Access {
         reply.unwrap_or_else(|message| Reply::error(Mistake::Invalid, message))
     }
 
-    /// Returns the initial nodes, and the spares that have been started.
+    /// Returns the initial nodes, and the spares (extra nodes for membership changes) that have
+    /// been started.
     pub(super) fn used_nodes(&self) -> Vec<Node> {
         let all = Node::first(self.cluster.node_count());
         all.filter(|node| !self.nodes.is_unused_spare(*node))
@@ -118,6 +121,7 @@ impl Access {
         self.parts.driver.address(ip)
     }
 
+    /// Returns the processes of `node` with their pids outside the sandbox, which a debugger needs.
     fn processes_of(&self, node: Node) -> Vec<OutsideProcess> {
         let from_outside = |pid| self.interaction.outside.as_ref()?.process(pid);
         let pids = self.nodes.pids(node).into_iter();

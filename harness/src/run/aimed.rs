@@ -1,7 +1,8 @@
-//! The operations that steps aim at particular nodes. The workers of those nodes send them
-//! immediately, whatever their pace, and even while the workload is held.
+//! Lets a scenario's step send operations to particular nodes, such as a read from an old leader.
 //!
-//! A step places one [`Order`] for each operation, and a worker takes it and reports its outcome.
+//! The step places one [`Order`] for each such *aimed* operation. A worker (a client task) of that
+//! node takes the order, sends the operation and reports its outcome. It does so immediately,
+//! regardless of its request rate, and even while a step has paused the workload.
 
 use super::doorbell::Doorbell;
 use crate::plan::Plan;
@@ -22,8 +23,9 @@ const RECENT_KEYS: usize = 16;
 #[derive(Clone, Default)]
 pub(super) struct AimedOrders {
     state: Arc<Mutex<State>>,
+    /// Wakes the workers when there are new orders.
     placed: Arc<Notify>,
-    /// Rung when the last order has been sent, and when it has been answered.
+    /// Wakes the waiting step when the last order has been sent, and when it has been answered.
     doorbell: Doorbell,
 }
 
@@ -36,7 +38,7 @@ struct State {
     pending: usize,
     ok: usize,
     failed: usize,
-    /// The keys of the writes of the current round.
+    /// The keys that were written in the current round, which is one repetition of a theme's steps.
     written: BTreeSet<Key>,
     /// The keys of the last acknowledged writes, latest first.
     acknowledged: VecDeque<Key>,
@@ -45,6 +47,7 @@ struct State {
 /// One operation for a worker of `node`.
 pub(super) struct Order {
     node: Node,
+    /// The number of the step that placed this order, to recognize it once it is outdated.
     batch: u64,
     /// The read to send, or `None` for the worker's next write.
     pub(super) read: Option<Request>,
@@ -63,6 +66,8 @@ impl AimedOrders {
     /// Replaces the unsent orders by `operations` for each of `nodes`.
     pub(super) fn place(&self, operations: Operations, nodes: &[Node], reads: &AllowedReads<'_>) {
         let mut state = self.state.lock();
+
+        // `None` stands for a write, which the worker generates itself.
         let requests = match operations {
             _ if nodes.is_empty() => Vec::new(),
             Operations::Writes(count) | Operations::Flood(count) => vec![None; count],
@@ -162,11 +167,13 @@ impl AimedOrders {
     }
 }
 
-/// The final reads that a correct system also passes in the middle of a run.
+/// The source of aimed reads. They are taken from the workload's final reads, but only those that a
+/// correct system also passes in the middle of a run are allowed.
 pub(super) struct AllowedReads<'a> {
     /// `None` if the final reads may change the data, or have a checker of the user's own.
     workload: Option<&'a dyn Workload>,
-    /// Whether a read of all data must be current at any time. Its checker allows nothing else.
+    /// Whether reads of all data are allowed. Their checker expects every acknowledged write, so
+    /// they are allowed only if the target's reads never lag.
     has_full_reads: bool,
 }
 
@@ -180,8 +187,9 @@ impl<'a> AllowedReads<'a> {
         }
     }
 
-    /// Returns a read of the most recent possible one of `keys`, which lists the latest first. It
-    /// is never a full read, whose long timeout would block the worker of a frozen node.
+    /// Returns the allowed read that covers the most recently written of `keys`, which lists the
+    /// latest first. It is never a read of all data, whose long timeout would block the worker if
+    /// its node is frozen.
     fn latest(&self, keys: &VecDeque<Key>) -> Option<Request> {
         let age = |read: &Request| {
             let is_read = |key: &Key| read.keys().any(|other| other == *key);

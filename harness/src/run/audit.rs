@@ -124,6 +124,7 @@ impl Audit {
     /// If a task panicked.
     pub(super) async fn end(self, plan: &Plan, record: &mut RunRecord) -> Result<(), JoinError> {
         let mut checked = Task::end(self.events).await?;
+
         // For the bundled Raft node, the statistics also show how often the logs were rotated.
         if let Some(finding) = checked.as_mut().filter(|_| plan.cluster.is_bundled()) {
             let nodes = Node::first(plan.processes());

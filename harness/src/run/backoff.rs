@@ -39,6 +39,8 @@ pub(super) fn with_backoff_hook(
     then: Option<Prepare>,
 ) -> Option<Prepare> {
     let backoff = bound_for(plan);
+
+    // No hook is needed if the network sets no bound, or if its default bound suffices.
     if !network.bounds_tcp_backoff() || backoff == backoff_through(Duration::ZERO) {
         return then;
     }

@@ -11,7 +11,7 @@ use ordeal_nemesis::{FaultClass, Node};
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
 
-/// The nodes that have been selected so far.
+/// The nodes that have been selected for such a restart so far.
 #[derive(Debug, Default)]
 pub(super) struct SteppedBack(Mutex<BTreeSet<Node>>);
 
@@ -29,6 +29,9 @@ impl SteppedBack {
                 .backward_step_end_ns()
                 .is_some_and(|end_ns| end_ns > time_ns)
         });
+
+        // `met_by` lists the node and pid of each process whose clock the fault reset. A node that
+        // has restarted since then has another pid, and is not affected.
         let mut selected: BTreeSet<Node> = stalling_faults
             .flat_map(|fault| fault.met_by.iter().copied())
             .filter_map(|(node, pid)| (nodes.state(node) == State::Running { pid }).then_some(node))
@@ -46,7 +49,8 @@ impl SteppedBack {
         selected.into_iter().collect()
     }
 
-    /// Returns the [`Self::candidates`], which [`Self::fact`] then reports as restarted.
+    /// Returns the [`Self::candidates`] for the caller to restart, and remembers them for
+    /// [`Self::fact`].
     pub(super) fn select(
         &self,
         faults: &[FaultReport],
@@ -59,7 +63,7 @@ impl SteppedBack {
         selected
     }
 
-    /// Returns a report entry if any node has been selected.
+    /// Returns the name and the value of a report entry that lists the selected nodes, if any.
     pub(super) fn fact(&self) -> Option<(String, String)> {
         let nodes = Vec::from_iter(self.0.lock().iter().map(Node::to_string));
         let name = "restarted for a stall after a clock fault";

@@ -1,4 +1,8 @@
-//! The latest status of every node, which observers write and faults read.
+//! The harness's shared picture of the cluster, above all the latest status of every node.
+//!
+//! One *observer* thread per node polls its status and stores it here. Faults and steps read the
+//! statuses, for example to find the leader. Polls cost the nodes time, so they slow down while the
+//! cluster is *at rest*: no status has changed or been read recently.
 
 use super::backward_step::SteppedBack;
 use super::doorbell::Doorbell;
@@ -53,7 +57,8 @@ pub(crate) struct ClusterView {
     reports_leader: bool,
     /// The nodes outside the default group. [`ClusterView::leader`] ignores them.
     other_groups: Vec<Node>,
-    /// The shards. `views` describes the one in focus.
+    /// The shards, if the target has any. `views` then describes only the shard *in focus*, which
+    /// is the one on which faults act.
     pub(super) shards: Arc<Shards>,
     /// The faults that wait for a status change or a log line.
     pub(super) traps: EventTraps,
@@ -63,13 +68,17 @@ pub(crate) struct ClusterView {
     attended_at: Mutex<Option<Instant>>,
     /// Asks the observers to poll now.
     pub(super) wake: Notify,
+    /// The check that the voters change only on request.
     pub(super) members: Mutex<MemberWatch>,
     /// Rings when a fault has progressed, or a node has answered a requested poll.
     pub(super) doorbell: Doorbell,
     /// The time of the last request for new statuses.
     requested_at: Mutex<Option<Instant>>,
+    /// The nodes' exits, and which nodes have crashed for good.
     pub(super) mortality: Mutex<Mortality>,
+    /// The nodes that were restarted because healing a clock fault may have stalled them.
     pub(super) stepped_back: SteppedBack,
+    /// The nodes that have exited and wait for the harness to restart them.
     pub(super) revival: Revival,
     /// Cancelled when too many nodes have crashed for the rest to serve.
     dead: CancellationToken,
@@ -115,14 +124,18 @@ impl ClusterView {
         let reports_leader = target.tells_leader() && topology.has_leader;
 
         let groups = topology.groups().into_iter();
-        let groups = groups.filter(|group| !reports_leader || !topology.reports_leader(group));
-        let substitutes = groups.map(|group| {
+        let groups_without_reports =
+            groups.filter(|group| !reports_leader || !topology.reports_leader(group));
+        let substitutes = groups_without_reports.map(|group| {
             let primary = topology
                 .primary
                 .filter(|node| topology.contains(group, *node));
+            let candidates = match primary {
+                Some(primary) => vec![primary],
+                None => topology.members(Some(group)),
+            };
             SubstituteLeader {
-                candidates: primary
-                    .map_or_else(|| topology.members(Some(group)), |node| vec![node]),
+                candidates,
                 seed: plan.seed,
                 since: Instant::now(),
             }
@@ -133,7 +146,8 @@ impl ClusterView {
         ClusterView {
             members: Mutex::new(member_watch(plan)),
             other_groups: others.collect(),
-            // A wait must notice that a shard is unused before it exceeds the recovery bound.
+            // A shard counts as unused after this time without a write. It is less than the
+            // recovery bound, so that a step stops waiting for such a shard before its deadline.
             shards: Arc::new(Shards::new(plan.phases.recovery_bound.0 / 2)),
             substitutes: substitutes.collect(),
             reports_leader,
@@ -163,6 +177,8 @@ impl ClusterView {
     /// Speeds up the polls after a fault's progress, which may have changed a node's state.
     pub(super) fn observe(&self, update: &FaultUpdate) {
         self.attend();
+
+        // A poll of a node that was just paused would hang until its timeout. This cancels it.
         if update.class == FaultKind::Pause {
             self.wake.notify_waiters();
         }
@@ -290,6 +306,7 @@ impl ClusterView {
         views[index] = view;
         drop(views);
 
+        // If a step has requested new statuses since the previous poll began, wake that step.
         let previous = self.polled_at.lock()[index].replace(polled_at);
         if previous < *self.requested_at.lock() {
             self.doorbell.ring();
@@ -406,6 +423,8 @@ impl Observer for ClusterView {
     }
 }
 
+/// Returns the check of the voters in the group that accepts admin commands, or one that does
+/// nothing if the plan does not ask for it.
 fn member_watch(plan: &Plan) -> MemberWatch {
     if !plan.watches_members() {
         return MemberWatch::default();

@@ -2,7 +2,7 @@
 //!
 //! A template is a directory of executables. The prefix of a file's name says when it runs:
 //! `first_` at the start, drivers and `anytime_` under faults, and `eventually_` or `finally_` at
-//! the end.
+//! the end. *Drivers* are the commands that generate the load.
 
 mod template;
 
@@ -44,7 +44,7 @@ pub(super) struct Composer {
     stream: EventStream,
     log: PathBuf,
     running: Vec<Execution>,
-    /// Whether some command did not end by itself.
+    /// Whether some command was cut short, by its timeout or because its container went down.
     has_killed: bool,
 }
 
@@ -53,7 +53,9 @@ struct Execution {
     command: TestCommand,
     child: Child,
     output: File,
+    /// The instance of the container in which the command started. A restart creates another.
     container: Running,
+    /// The time at which the command was first seen to have exited.
     exited: Option<Instant>,
 }
 
@@ -63,6 +65,8 @@ impl Execution {
         let Some(status) = self.child.try_wait()? else {
             return Ok(None);
         };
+
+        // As in a shell, death by a signal counts as the exit code 128 plus the signal's number.
         let code = status
             .code()
             .or(status.signal().map(|signal| 128 + signal))
@@ -80,6 +84,7 @@ impl Execution {
         })
     }
 
+    /// Returns the last [`OUTPUT_BYTES_MAX`] bytes of the command's output.
     fn tail(&mut self) -> io::Result<String> {
         let length = self.output.metadata()?.len();
         let mut bytes = Vec::new();

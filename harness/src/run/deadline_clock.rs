@@ -1,4 +1,7 @@
 //! The clock on which every deadline of a run passes. It slows down while the machine is busy.
+//!
+//! A cluster must not miss a deadline only because it got no CPU time. This clock therefore counts
+//! *working time*: real time, less the share that the load monitor has measured as lost.
 
 use crate::evidence::MachineLoad;
 use crate::time::clock::{RunClock, nanos};
@@ -58,7 +61,8 @@ impl DeadlineClock for LoadAwareClock {
     }
 }
 
-/// Returns the working time from `start` to `now`. None passes while the timer is overdue.
+/// Returns the working time from `start` to `now`. Time after `timer_due` does not count, because
+/// the load monitor is late and has not yet measured that period.
 fn worked(load: &MachineLoad, start: Time, now: Time, timer_due: Option<Time>) -> Duration {
     load.worked(start, timer_due.map_or(now, |due| due.min(now)))
 }

@@ -1,4 +1,8 @@
-//! The cluster under test: a deployment, with the rules by which its nodes start, join and exit.
+//! The cluster under test, with the rules by which its nodes start, join and exit.
+//!
+//! A [`Deployment`] supplies the machines and the fault backends. A *site* creates it: this
+//! machine, an external cluster, or a simulation. Besides its initial nodes, a cluster can have
+//! *spares*, which membership faults add to it.
 
 mod administration;
 mod nodes;
@@ -38,6 +42,7 @@ type Deaths = Arc<Mutex<Vec<NodeDeath>>>;
 pub(super) struct DeployedCluster {
     pub(super) network: Arc<dyn Network>,
     pub(super) nodes: Arc<Nodes>,
+    /// The nodes that are leaving or joining the cluster.
     roster: Arc<Roster>,
     /// The backend for disk faults, if the plan has any.
     pub(super) disks: Option<Arc<dyn Disks>>,
@@ -103,6 +108,7 @@ impl DeployedCluster {
         ));
         start_spares(plan, &nodes, &roster)?;
 
+        // These are the kinds of admin command that the target supports with the plan's flags.
         let kinds = parts.target.orders(&plan.cluster.node_flags);
         let admin = (!kinds.is_empty()).then(|| Administration {
             nodes: nodes.clone(),

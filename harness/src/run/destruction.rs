@@ -23,6 +23,7 @@ impl ReportedDisks {
         Arc::new(ReportedDisks { disks, directory })
     }
 
+    /// Appends an event of this `kind` to the node's events. A write error aborts the run.
     fn report(&self, node: Node, kind: Kind) {
         if let Err(error) = self.directory.report_destruction(node, kind) {
             self.directory.alarm().raise(error);
@@ -32,7 +33,8 @@ impl ReportedDisks {
 
 impl Disks for ReportedDisks {
     fn install(&self, node: Node, kind: DiskFaultKind) -> Result<DiskFaultId, DiskError> {
-        // A node that reads corrupt data at its start may truncate its log.
+        // Flipped reads leave the disk intact, but count too: a node that reads corrupt data at its
+        // start may truncate its log.
         if kind.is_silent_loss() || kind == DiskFaultKind::ReadFlip {
             self.report(node, Kind::Damaged);
         }
@@ -65,6 +67,7 @@ impl Disks for ReportedDisks {
         self.disks.repair(node)
     }
 
+    // The other methods destroy no durable data, and only call those of `self.disks`.
     crate::target::image::delegate_to_disks! {
         remember() -> ();
         lose_power(node: Node, keep: Keep, seed: u64) -> Result<Lost, DiskError>;

@@ -1,4 +1,4 @@
-//! Creates the disks of a run.
+//! Creates the backend that holds the nodes' data directories and injects disk faults into them.
 
 use super::error::RunError;
 use crate::plan::Plan;
@@ -18,8 +18,11 @@ use std::sync::Arc;
 /// The disk backend that a run uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum DiskKind {
+    /// A simulated disk, mounted with FUSE.
     Fuse,
+    /// Ordinary directories, with a seccomp filter that intercepts the nodes' system calls.
     Seccomp,
+    /// A real file system on a loop device.
     Real(FileSystem),
 }
 
@@ -53,11 +56,13 @@ impl DiskKind {
     ) -> Result<(Arc<dyn Disks>, Option<Prepare>), RunError> {
         let (disks, prepare) = self.mount(plan, sandbox, directory, clocks)?;
 
+        // A container can also write outside its data directory. `WatchedDisks` needs to know those
+        // places, including its mounts of `{shared}`, the directory that all nodes share.
         let mut containers = BTreeMap::new();
         for (node, role) in plan.containers() {
             let sources = role.mounts.values();
-            let shared = sources.filter_map(|source| source.strip_prefix("{shared}"));
-            let shared = shared.map(|suffix| directory.file(&format!("shared{suffix}")));
+            let suffixes = sources.filter_map(|source| source.strip_prefix("{shared}"));
+            let shared = suffixes.map(|suffix| directory.file(&format!("shared{suffix}")));
             let watched = Watched {
                 home: directory.node(node)?,
                 shared: shared.collect(),
@@ -68,6 +73,8 @@ impl DiskKind {
         Ok((Arc::new(WatchedDisks::new(disks, containers)), prepare))
     }
 
+    /// Creates the backend of this kind, and the hook that runs before each start of a node if the
+    /// backend must intercept the node's system calls.
     fn mount(
         self,
         plan: &Plan,
@@ -78,6 +85,7 @@ impl DiskKind {
         let paths = data_directories(plan, directory)?;
         Ok(match self {
             DiskKind::Fuse => {
+                // Some faults wait for a particular disk operation, and hold the node there.
                 let hold_points = plan.possible_faults().holds_disks().then(Arc::default);
                 let disks =
                     FuseDisks::mount_with(sandbox, paths, plan.backends.directories, hold_points)?;

@@ -1,4 +1,5 @@
-//! Wakes the engine as soon as something has happened that a step may wait for.
+//! Wakes the thread that executes a scenario's steps as soon as something has happened that a step
+//! may be waiting for, so that it need not sleep until its next periodic check.
 
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::Duration;

@@ -102,7 +102,8 @@ pub(crate) enum RunError {
     Task(#[from] tokio::task::JoinError),
 }
 
-/// The first error in a target's declarations, which any thread can raise. Clones share it.
+/// The first sign that a command, status or assertion of the target does not work as its
+/// description declares. Any thread can raise it, and clones share it.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct DeclarationError(Arc<SetOnce<String>>);
 

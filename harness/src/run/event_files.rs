@@ -1,7 +1,9 @@
 //! Gives each node that runs on this machine a file for its protocol events.
 //!
-//! A node normally appends to its file in the run directory. If a fault waits for an event, it
-//! writes to a mount instead, which appends to that file and can hold the write.
+//! A protocol event is a line in which a node reports one of its Raft steps. A node normally
+//! appends those to its *record*, a file in the run directory. If a fault must strike at an event,
+//! the node writes to a FUSE file instead. That file appends to the record, and can block the write
+//! until the fault is active. [`ProtocolTraps`] has the faults that wait in this way.
 
 use super::error::RunError;
 use crate::plan::Plan;
@@ -26,6 +28,7 @@ const MOUNT_POINT: &str = "mount";
 pub(super) struct EventFiles {
     /// The path to which each node writes, if it gets one.
     paths: BTreeMap<Node, PathBuf>,
+    /// The mount point and the FUSE file of each node, if faults wait for events.
     mounts: Mutex<Vec<(PathBuf, LineFile)>>,
 }
 
@@ -101,6 +104,7 @@ impl Drop for EventFiles {
     }
 }
 
+/// Creates each node's empty event file in the run directory.
 fn create_records(plan: &Plan, directory: &RunDirectory) -> Result<(), StoreError> {
     for node in Node::first(plan.processes()) {
         directory.create_protocol_events(node)?;

@@ -31,6 +31,7 @@ impl FaultStates {
         self.0.lock().insert(planned.id, entry);
     }
 
+    /// Records the progress of a fault. It is confirmed once its effect has been measured.
     pub(super) fn observe(&self, update: &FaultUpdate) {
         if let Some(Entry { status, .. }) = self.0.lock().get_mut(&update.fault) {
             status.is_confirmed |= update.what == FaultPhase::Installed;
@@ -39,6 +40,7 @@ impl FaultStates {
         }
     }
 
+    /// Records the outcome of a fault that has ended.
     pub(super) fn finish(&self, report: &FaultReport) {
         if let Some(entry) = self.0.lock().get_mut(&report.planned.id) {
             entry.status.is_confirmed = report.effect.is_installed();
@@ -64,6 +66,7 @@ impl FaultStates {
             .map_or(String::new(), |fault| fault.to_string())
     }
 
+    /// Returns true if fault `id` only adds background latency to the network.
     pub(super) fn is_background(&self, id: u32) -> bool {
         self.0
             .lock()

@@ -27,6 +27,8 @@ pub(super) async fn while_writable<T>(
     setting: &RunSetting,
     run: impl Future<Output = Result<T, RunError>>,
 ) -> Result<T, RunError> {
+    // Any thread that fails to write to the run directory raises this alarm, and so does a check
+    // that finds too little free space.
     let alarm = setting.directory.alarm();
     let abort = async {
         while !alarm.is_raised() {
@@ -62,6 +64,7 @@ pub(super) fn disk_full_error(
     let is_real = match backend {
         // The node has a disk of its own, which a fault or the node itself has filled.
         Some(DiskKind::Fuse | DiskKind::Real(_)) => false,
+        // The node writes to the real disk, but a fault can also inject this error.
         Some(DiskKind::Seccomp) => directory
             .free_space()
             .is_some_and(|free_space| free_space < LOW_SPACE_BYTES),

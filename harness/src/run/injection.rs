@@ -1,4 +1,7 @@
-//! Runs the nemesis on its own thread.
+//! Runs the nemesis, which injects and heals the plan's faults, on its own thread.
+//!
+//! The faults come either from a *schedule*, which gives each a time, or from *steps*, which wait
+//! for conditions. Steps belong to a scenario, to episodes or to an interactive session.
 
 use super::error::RunError;
 use super::fault_states::FaultStates;
@@ -16,11 +19,14 @@ use tokio_util::sync::CancellationToken;
 
 /// A handle to the thread that runs the plan's schedule or scenario.
 pub(super) struct Injection {
+    /// The request to heal all faults and to start no more.
     pub(super) stop: Stop,
+    /// Receives the outcome of every fault when the thread finishes.
     records: oneshot::Receiver<PacedRun>,
     /// Cancelled when the scenario or the episodes have no more steps.
     ended: CancellationToken,
-    /// Dropped when the records are awaited. Until then, the thread restarts crashed nodes.
+    /// Keeps the thread alive after the last fault, so that it can still restart crashed nodes.
+    /// Nothing is sent: dropping this sender lets the thread finish.
     in_progress: mpsc::Sender<()>,
 }
 
@@ -167,7 +173,8 @@ impl<'a> Nemesis<'a> {
         let context = self.context;
         let fault_states = &self.fault_states;
 
-        // A fault reports each action in advance, so it waits here while the run is paused.
+        // A fault publishes an update before it injects or heals. Blocking here therefore keeps it
+        // from acting while the run is paused at a violation.
         if matches!(event.what, FaultPhase::Injecting | FaultPhase::Healing) {
             let has_waited = context.nodes.wait_while_excluded();
             if has_waited {

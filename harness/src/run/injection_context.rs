@@ -31,16 +31,20 @@ pub(super) struct InjectionContext {
     pub(super) nodes: Arc<Nodes>,
     pub(super) cluster: Arc<ClusterView>,
     pub(super) clock: RunClock,
+    /// The recorder of `faults.jsonl`.
     pub(super) lines: Recorder<FaultLine>,
+    /// The log on the terminal.
     pub(super) live: Arc<Live>,
+    /// The numbers of client operations so far, by outcome.
     pub(super) counters: Arc<Counters>,
+    /// The signals with which steps pause and direct the clients.
     pub(super) control: WorkerControl,
     pub(super) workload: Arc<dyn Workload>,
     pub(super) deadline_clock: LoadAwareClock,
     pub(super) violation: FirstViolation,
-    /// The access for the prompt, if the steps come from one.
+    /// The state that the prompt needs, if this is an interactive session.
     pub(super) session: Option<Access>,
-    /// The known findings, which do not stop the run.
+    /// The findings that the user has accepted, which do not stop the run.
     pub(super) known: Vec<KnownEntry>,
     /// The episodes that have run.
     pub(super) episodes: Arc<Mutex<Vec<EpisodeRecord>>>,

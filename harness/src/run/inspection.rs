@@ -102,6 +102,8 @@ pub(crate) async fn inspect(
         status.as_ref(),
     ));
 
+    // Breaking connections needs a network namespace in which a proxy can take the nodes'
+    // addresses.
     if setting.site.has_private_namespaces() {
         let target = setting.parts.target.clone();
         broken::inspect(target, recipient, &*network, report).await?;
@@ -117,6 +119,7 @@ pub(crate) async fn inspect(
         });
     }
 
+    // These faults exercise the commands that the target declares; see `schedule_declared`.
     if has_declared_faults {
         runner.await_members().await?;
         let faults = runner.inject_without_workers().await?;
@@ -124,7 +127,8 @@ pub(crate) async fn inspect(
         for fault in &faults {
             report(declared::result(fault));
         }
-        // The last node that was restarted may not have reported that yet.
+        // Wait until all nodes serve again, so that the last one to be restarted has written the
+        // protocol events of its restart.
         if reports_events {
             runner.await_members().await?;
         }
@@ -195,6 +199,7 @@ fn examples(name: WorkloadName, settings: RequestSettings) -> Vec<Example> {
     workload.examples().into_iter().map(with_context).collect()
 }
 
+/// Returns what a client must know about `request` besides its content, for a built-in workload.
 fn context_of(workload: &dyn Workload, request: &Request) -> RequestContext {
     let is_mix = false;
     RequestContext {
@@ -217,7 +222,8 @@ async fn run_example(
     let mut client = target.connect(node, timeout).await?;
     client.set_context(example.context);
     let outcome = invoke_within(&mut *client, request, timeout).await.outcome;
-    // If this client violated the protocol, creating the next one fails.
+    // A target reports a client's violation of the protocol when the next client is created, so
+    // create one just to get that error.
     target.connect(node, timeout).await?;
 
     Ok(if is_correct(request, &outcome, expected) {

@@ -10,7 +10,8 @@ use std::sync::OnceLock;
 /// The prompt of a run, and what has happened at it.
 pub(crate) struct Interaction {
     pub(crate) prompt: Prompt,
-    /// The view that gives the process ids for a debugger, if `/proc` can be opened.
+    /// The processes as seen from outside the sandbox, whose pids a debugger needs. It is `None` if
+    /// `/proc` cannot be opened.
     pub(super) outside: Option<OutsideView>,
     /// Whether the run has yet to pause at its first violation.
     pub(super) is_pause_pending: Mutex<bool>,

@@ -17,6 +17,7 @@ const RECOVERY_SHARE_MAX: f64 = 0.25;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Limit {
     pub(crate) total: Span,
+    /// The time within which a cluster must serve again after its faults are healed.
     recovery_bound: Duration,
 }
 

@@ -9,7 +9,7 @@ const SPECIAL: &str = r"\.+*?()[]{}^$";
 #[derive(Debug)]
 pub(super) struct LinePattern {
     regex: Regex,
-    /// Texts of which every match contains one.
+    /// Every match contains at least one of these strings. An empty one rules out no line.
     literals: Vec<String>,
 }
 
@@ -17,10 +17,11 @@ impl LinePattern {
     /// Compiles `pattern`, which must be valid.
     pub(super) fn new(pattern: &str) -> Self {
         let literals = if pattern.contains("(?") {
-            // A flag can change what a literal matches.
+            // A flag such as `(?i)` changes what a literal matches, so every line needs the regex.
             vec![String::new()]
         } else {
-            // A `|` that is nested or escaped only adds a needless literal.
+            // Take the prefix of each alternative. Splitting at a nested or escaped `|` is
+            // harmless: it adds a needless literal, which only lets more lines reach the regex.
             pattern.split('|').map(literal_prefix).collect()
         };
         let regex = Regex::new(pattern).expect("the patterns were validated");
@@ -38,6 +39,8 @@ fn literal_prefix(alternative: &str) -> String {
     let text = alternative.trim_start_matches('^');
     let is_literal = |character: &char| !SPECIAL.contains(*character);
     let mut prefix: String = text.chars().take_while(is_literal).collect();
+
+    // A quantifier applies to the last character, which may therefore be absent or repeated.
     if text[prefix.len()..].starts_with(['?', '*', '+', '{']) {
         prefix.pop();
     }

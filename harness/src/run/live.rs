@@ -44,6 +44,7 @@ pub(super) struct Live {
     pub(super) is_detailed: bool,
     /// Whether the faults get brief lines in any case, because there are no episodes.
     pub(super) lists_faults: bool,
+    /// The translation from `n1`, `n2` and so on to the names under which nodes are shown.
     pub(super) names: Mutex<NodeNames>,
     state: Mutex<LiveState>,
 }
@@ -52,8 +53,11 @@ struct LiveState {
     /// The notation of each active fault, by id.
     faults: BTreeMap<u32, String>,
     start: Instant,
+    /// The time for which the workers will run, or zero if progress is measured in episodes.
     planned: Duration,
+    /// The name of the current phase. It is empty while the workers run.
     phase: &'static str,
+    /// Whether the status line has been removed for good.
     ended: bool,
     has_shown_violation: bool,
     /// The time of the previous status line, and the `ok`, `fail` and `info` counts at that time.
@@ -353,6 +357,7 @@ impl Display for Status<'_> {
         let [ok, fail, info] = self.rates;
         write!(f, "{ok:.0} ok/s, {fail:.0} fail/s, {info:.0} info/s │ ")?;
         match self.leader {
+            // A target without terms reports 0.
             Some((index, 0)) => write!(f, "leader n{} │ ", index + 1)?,
             Some((index, term)) => write!(f, "leader n{} (term {term}) │ ", index + 1)?,
             None if self.reports_leader => f.write_str("no leader │ ")?,

@@ -1,4 +1,7 @@
 //! Recognizes known findings while a run is still in progress.
+//!
+//! A known finding is a bug that the user has accepted in `known.toml`. A run does not stop at one,
+//! so that it can look for other bugs.
 
 use crate::finding::known::KnownEntry;
 use crate::finding::signature::Signature;
@@ -13,8 +16,9 @@ use std::path::{Path, PathBuf};
 #[derive(Debug, Default)]
 pub(super) struct LiveKnown {
     entries: Vec<KnownEntry>,
+    /// The run directory, which has the nodes' logs.
     run: PathBuf,
-    /// The `log` patterns that a line has matched.
+    /// The entries' `log` patterns that have been found in those logs, and need no further search.
     matched: Mutex<BTreeSet<String>>,
 }
 
@@ -32,6 +36,8 @@ impl LiveKnown {
     }
 
     /// Returns true if an entry may cover the error with `signature`, which a node has reported.
+    /// The entry must name that symptom, must have no condition on client operations, and all its
+    /// `log` patterns must have occurred.
     pub(super) fn covers(&self, signature: &Signature) -> bool {
         self.entries.iter().any(|entry| {
             entry.has_symptom(signature)

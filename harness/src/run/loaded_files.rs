@@ -1,8 +1,9 @@
-//! Finds the code that a run tests, from the files that its processes use.
+//! Identifies the build that a run tests, from the files that its processes use, so that results of
+//! different builds are not mixed up.
 //!
-//! A file of this machine belongs to the build if it is older than the run, and is executed, or is
-//! read and not written. Processes are examined only while no fault is active, so that this
-//! cannot disturb one.
+//! A file of this machine belongs to the build if it is older than the run, and is either executed,
+//! or read and never written. Processes are examined only while no fault is active, so that the
+//! examination cannot disturb a fault.
 
 mod process;
 
@@ -28,10 +29,12 @@ type Inode = (u64, u64);
 #[derive(Clone)]
 pub(super) struct LoadedFiles {
     start: SystemTime,
-    /// The run directory, which has the nodes' data, and copies of files that are in the digest.
+    /// The run directory, whose files are ignored. They are the nodes' data, or copies of target
+    /// files that the build's digest already covers.
     directory: PathBuf,
-    /// The files that the target's commands and scripts name. A process may overwrite its command
-    /// line, or execute another program.
+    /// The files that the target's commands and scripts name. They are added explicitly, because
+    /// `/proc` no longer shows them once a process has overwritten its command line, or has
+    /// executed another program.
     named: Vec<PathBuf>,
     /// The files that were older than the run when they were first seen.
     seen: BTreeMap<String, Inode>,
@@ -134,8 +137,7 @@ impl LoadedFiles {
     }
 }
 
-/// Returns the time of the last change to a file. Unlike that of its modification, no program can
-/// set it.
+/// Returns the ctime of a file. Unlike the modification time, it cannot be set by a program.
 fn change_time(metadata: &Metadata) -> Option<SystemTime> {
     let seconds = metadata.ctime().try_into().ok()?;
     let nanoseconds = metadata.ctime_nsec().try_into().ok()?;

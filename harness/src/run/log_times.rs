@@ -66,6 +66,7 @@ impl LogTimes {
         let nodes = Node::first(plan.processes());
         let mut logs = Vec::from_iter(nodes.map(|node| Log::new(node, directory.node_log(node))));
 
+        // The first line of the file relates the run's clock to the machine's monotonic clock.
         let origin_ns = monotonic().saturating_sub(clock.now().0);
         let mut marks = vec![LogMark::Origin { origin_ns }];
 

@@ -1,4 +1,4 @@
-//! Detects voters that change without a request.
+//! Detects a Raft group whose voting members change although no membership fault requested that.
 //!
 //! Only a current leader's committed voters are checked, so lagging nodes and changes that roll
 //! back do not count. Each difference from the last known voters needs a request that explains it.
@@ -46,7 +46,8 @@ impl MemberRequest {
     /// Returns true if the request can be the reason why `node` is a voter, or why it is not.
     fn explains(&self, node: Node, is_voter: bool) -> bool {
         match &self.command {
-            // Some systems add a voter, and others demote one.
+            // This explains a change in either direction: some systems make the new node a voter
+            // immediately, and others demote a node that was one.
             AdminCommand::AddLearner(added) => *added == node,
             AdminCommand::Promote(promoted) => *promoted == node && is_voter,
             AdminCommand::Remove(removed) => *removed == node && !is_voter,
@@ -67,7 +68,7 @@ pub(super) struct MemberWatch {
     last_id: u64,
     /// The highest term of an examined leader.
     term: u64,
-    /// The index beyond which that leader must have applied its log for its voters to be current.
+    /// A leader's voters count as current only once it has applied its log beyond this index.
     known_index: u64,
     examined_at: Option<Instant>,
 }
@@ -132,6 +133,8 @@ impl MemberWatch {
         for request in self.requests.values_mut() {
             let is_later = matches!(request.stage, Stage::Accepted(time) if time < polled_at);
             if is_later && request.recipient == node {
+                // The recipient's log now contains the request, so its end bounds the request's
+                // index. That does not hold after a restart, which may have shortened the log.
                 let index = report.last.max(report.applied.unwrap_or(0));
                 request.stage = if pid.is_some() && pid == request.pid {
                     Stage::Logged {
@@ -180,6 +183,7 @@ impl MemberWatch {
         self.known_index = status.applied;
 
         if let Some(&member) = self.unexplained(&status.voters).first() {
+            // Only the first violation is reported, so stop watching.
             self.group.clear();
             let voters = status.voters.iter().copied().collect();
             return Some(NodeEventKind::UnrequestedMembership { member, voters });
@@ -209,6 +213,9 @@ impl MemberWatch {
         if !self.requests.values().any(is_pending) {
             self.requests
                 .retain(|_, request| request.stage == Stage::Indeterminate);
+
+            // Adopt the changes that the expired requests have made: those that no remaining
+            // request explains. `^` adds each such node to the voters, or removes it.
             self.voters = &self.voters ^ &self.unexplained(&status.voters);
         }
     }

@@ -35,13 +35,14 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
 
-/// The pause after a `ready` command has failed.
+/// The pause after a failure of `ready`, the target's command that tests whether a node is up.
 const READY_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The interval between polls while a fault waits for a status change.
 const TRIGGER_INTERVAL: Duration = Duration::from_millis(15);
 
-/// The interval between polls of a cluster at rest. A poll costs as much as a read.
+/// The interval between polls while no status changes and none is needed. It is long, because a
+/// poll costs a node as much as a client's read.
 const REST_INTERVAL: Duration = Duration::from_millis(300);
 
 /// The longest time by which a query of the voters may delay the next poll.
@@ -136,7 +137,8 @@ impl RoleState {
         RoleState {
             role: status.report.role.clone(),
             term: status.report.term,
-            // With shards, only the one in focus has a leader for triggers.
+            // A node with shards does not lead as a whole. `NodeObserver::store` announces the
+            // leader of the shard on which faults act.
             leads: status.report.leads && status.shards.is_none(),
         }
     }
@@ -161,7 +163,7 @@ struct NodeObserver {
     /// The node's replication group.
     group: String,
     digests: Arc<Mutex<Digests>>,
-    /// The index and the digest of the previous status.
+    /// The applied log index of the previous status, and its digest: a hash of the node's state.
     last_digest: Option<(u64, String)>,
     shard_roles: ShardRoles,
     /// The clock backend and the recorder of its readings, if the plan has clock faults.
@@ -178,7 +180,8 @@ impl NodeObserver {
         let mut last_published = None;
 
         while !stop.is_cancelled() {
-            // A power loss replaces the namespace. If entering it fails, the next poll retries.
+            // A power loss gives the node a new network namespace, which this thread must enter.
+            // `renewals` counts those replacements. If entering fails, the next iteration retries.
             let renewals = self.namespace.renewals();
             if renewals != renewals_at_entry && self.namespace.enter().is_ok() {
                 renewals_at_entry = renewals;
@@ -272,7 +275,8 @@ impl NodeObserver {
         }
     }
 
-    /// Passes `status` to the member watch. Returns it if its voters should be examined.
+    /// Passes `status` to the check that voters change only on request. Returns the status if its
+    /// voters should be examined now.
     fn update_member_watch(&self, polled_at: Instant, status: &Status) -> Option<Status> {
         let pid = self.nodes.live_pid(self.node);
         let mut members = self.cluster.members.lock();
@@ -315,7 +319,8 @@ impl NodeObserver {
     fn next_interval(&self, has_responded: bool) -> Duration {
         let cluster = &self.cluster;
         let has_leader = !cluster.reports_leader() || cluster.leader().is_some();
-        // Digests are compared only if two nodes are seen at the same index.
+        // Quick polls are needed if the harness performs the failovers. They are also needed for
+        // digests, which are compared only if two nodes are seen at the same index.
         let needs_quick_polls = self.promote_after.is_some() || self.last_digest.is_some();
         let is_steady = has_responded && has_leader && !needs_quick_polls;
 
@@ -339,6 +344,7 @@ impl NodeObserver {
         let old = old.unwrap_or_else(silent);
         let new = new.unwrap_or_else(silent);
 
+        // `traps` has the faults that wait for a new leader or for a change of role.
         let traps = &self.cluster.traps;
         let already_led = old.leads && old.term == new.term;
         if new.leads && !already_led {

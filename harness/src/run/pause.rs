@@ -1,4 +1,4 @@
-//! Pauses a run at a violation.
+//! Pauses a run at a violation, so that the user can examine the frozen nodes at a prompt.
 //!
 //! The run stops as it would without the pause, except that its faults wait at a lock before they
 //! heal. No step and no worker runs meanwhile, and the clock for deadlines stands still.
@@ -15,12 +15,16 @@ const NO_STEPS: &str = "steps cannot run on frozen nodes; `continue` heals and f
 /// Freezes the nodes until the user continues. `stop_run` must ask all faults and workers to end.
 pub(super) fn pause(mut access: Access, clock: &LoadAwareClock, stop_run: impl FnOnce()) {
     let nodes = access.nodes.clone();
+
+    // Take the lock before stopping the run, so that no fault heals until this function returns.
     let exclusive = nodes.exclude_faults();
     clock.load.lock().begin_pause(clock.real.now());
     stop_run();
 
     let mut running = access.used_nodes();
     running.retain(|node| matches!(nodes.state(*node), State::Running { .. }));
+
+    // A frozen node cannot respond to polls, so keep each node's last status for `status`.
     let report_of = |node: &Node| Some((*node, access.cluster.view(*node)?));
     access.frozen_reports = Some(running.iter().filter_map(report_of).collect());
     for node in &running {
@@ -39,6 +43,8 @@ pub(super) fn pause(mut access: Access, clock: &LoadAwareClock, stop_run: impl F
     clock.load.lock().end_pause(clock.real.now());
 }
 
+/// Executes a request at the prompt. Steps and placeholders such as `$leader` need running nodes,
+/// and are rejected.
 fn answer(access: &Access, request: Request) -> Reply {
     let mut refuse = |word: &str| {
         Err(format!(

@@ -181,7 +181,8 @@ impl Counters {
         }
         .fetch_add(1, Relaxed);
 
-        // Only the kind of a transaction depends on its argument, and its result repeats that.
+        // A completion has the result but not the argument. The result can serve as both: only for
+        // a transaction does the argument decide whether it writes, and its result repeats that.
         let Event { f, value, .. } = event;
         if event.kind == EventKind::Ok && self.kinds.kind_of_success(f, value, value) == Kind::Write
         {
@@ -229,7 +230,7 @@ impl Counters {
 pub(crate) struct HistoryRecorder {
     lines: Recorder<Event>,
     pub(super) counters: Arc<Counters>,
-    /// The live checker, which receives every event immediately.
+    /// The queue of the live checker, which looks for violations while the run is in progress.
     pub(super) watch: Option<Sender<Event>>,
     /// The time of the latest event that the live checker has received.
     watched: Arc<Mutex<Time>>,

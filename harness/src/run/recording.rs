@@ -54,6 +54,7 @@ impl Recordings {
         let events = self.events.as_ref().map(Recording::recorder);
         Box::new(move |event| match event.kind.clone() {
             NodeEventKind::Status { role, term, group } => {
+                // A status with a `group` describes one shard of the node, and has its own file.
                 let file = shards
                     .as_ref()
                     .filter(|_| group.is_some())

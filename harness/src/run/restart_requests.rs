@@ -1,4 +1,7 @@
 //! Recognizes the exits with which a node requests a restart from its service manager.
+//!
+//! Some systems exit on purpose, and expect a supervisor such as systemd to start them again. A
+//! target lists the log lines that announce such an exit under `logs.restart` in its `target.toml`.
 
 use super::line_pattern::LinePattern;
 use crate::plan::Plan;

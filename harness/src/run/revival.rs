@@ -1,5 +1,7 @@
-//! Restarts the nodes that request it, and those whose crash is a known finding, so that the run
-//! can look for other bugs.
+//! Restarts nodes after two kinds of exit, so that the run can continue to look for other bugs.
+//!
+//! A node *requests* a restart by logging a line that the target declares for that, and exiting. A
+//! *known crash* is one that the user has accepted in `known.toml`.
 
 use super::live_known::LiveKnown;
 use super::restart_requests::RestartRequests;
@@ -51,6 +53,7 @@ impl Revival {
         self.requests.get_or_init(|| requests);
     }
 
+    /// Returns true if no exit can lead to a restart in this run.
     fn is_unused(&self) -> bool {
         self.known.is_empty() && self.requests.get().is_none()
     }
@@ -101,6 +104,8 @@ impl Revival {
     pub(super) fn observe(&self, update: &FaultUpdate) {
         use FaultKind::{Clock, Packet, Partition};
         use FaultPhase::{Healing, Injecting, Installed};
+
+        // Clock and network faults do not act on a process or its disk, so they allow a restart.
         if self.is_unused() || [Clock, Packet, Partition].contains(&update.class) {
             return;
         }

@@ -298,12 +298,14 @@ impl<'a> Runner<'a> {
     /// If a process cannot be stopped, or a client violated the protocol.
     pub(super) async fn stop(mut self) -> Result<(Plan, RunRecord), RunError> {
         let setting = self.run.setting;
+
         // A command of the target that never succeeded becomes a `declaration_error`: a mistake in
         // the target's description, which is returned below.
         self.run.deployed.nodes.tasks.conclude();
         self.record.responders_known = Some(self.workers.context().knows_responders());
 
         let (plan, mut record, audit) = self.end_processes().await?;
+
         // If the user ran programs from the prompt, the history lacks their requests. The record
         // notes since when, because they could explain a violation.
         if let Some(interaction) = &setting.interaction {

@@ -1,7 +1,9 @@
-//! Passes the steps of a prompt to the engine, and records them as a scenario.
+//! An interactive session, in which the user types the steps of a scenario one at a time.
 //!
-//! A step runs only if the scenario stays valid with it, and is recorded only if it did something.
-//! The run directory of a session is therefore that of a scenario in which every step ran.
+//! The engine executes each step, and the session records it in a scenario that can be replayed. A
+//! step runs only if the scenario stays valid with it. A step is *missed* if it cannot be
+//! completed, and is then recorded only if it changed the cluster. The run directory of a session
+//! is therefore that of a scenario in which every step ran.
 
 use super::access::Access;
 use super::fault_states::FaultStates;
@@ -67,7 +69,9 @@ struct Session<'a, 'engine> {
     access: &'a Access,
     faults: &'a FaultStates,
     lines: &'a Recorder<FaultLine>,
+    /// The fault backends that the stored plan names, which each new version of it must keep.
     backends: BackendChoices,
+    /// The steps that have been recorded so far.
     journal: Journal,
     /// The time at which the last recorded step ended.
     idle_since: Time,
@@ -101,6 +105,7 @@ impl Session<'_, '_> {
         }
     }
 
+    /// Executes a command that is not a step. A placeholder without a node makes it missed.
     fn answer(&mut self, query: Query) -> Reply {
         let mut matches_no_node = false;
         let mut reply = self.access.answer(query, &mut |placeholder| {
@@ -117,6 +122,7 @@ impl Session<'_, '_> {
         reply
     }
 
+    /// Runs the `steps` of a theme, after renaming the placeholders that the user has also defined.
     fn run_theme_steps(&mut self, steps: impl IntoIterator<Item = Step>) -> Reply {
         let renamed = steps
             .into_iter()
@@ -128,7 +134,7 @@ impl Session<'_, '_> {
         SessionPlanner::new(&self.access.plan, &*self.access.parts.target)
     }
 
-    /// Runs one round of `theme`, and then heals all faults.
+    /// Runs one round of `theme`, a predefined fault script, and then heals all faults.
     fn play(&mut self, theme: &str) -> Reply {
         let round = match self.planner().round_of(theme, self.rounds_played) {
             Ok(round) => round,
@@ -141,6 +147,7 @@ impl Session<'_, '_> {
             played = self.run_generated(terms);
         }
 
+        // The faults must be healed even if the user has cancelled the round with Ctrl-C.
         self.access.interaction.prompt.resume_line();
         let healed = self.clean_up();
         if played.mistake.is_some() {
@@ -150,7 +157,8 @@ impl Session<'_, '_> {
         }
     }
 
-    /// Runs a generated round. It continues after a missed step, such as a lost election.
+    /// Runs a round of steered elections, whose steps are generated from the outcomes of the
+    /// earlier ones. It continues after a missed step, such as a lost election.
     fn run_generated(&mut self, terms: &TermSettings) -> Reply {
         let plan = &self.access.plan;
         let mut source = TermSource::new(terms, plan.cluster.nodes, 1);
@@ -204,6 +212,8 @@ impl Session<'_, '_> {
     /// Validates and runs one step, and adds it to the scenario if it did something.
     fn run_step(&mut self, written: Step) -> Reply {
         let access = self.access;
+
+        // The time spent at the prompt can become a wait before the step, for a faithful replay.
         let pause = length(&(self.idle_since..access.clock.now()));
         let steps = self.journal.followed_by(pause, written);
         let plan = match self.planner().with_steps(steps) {
@@ -221,12 +231,11 @@ impl Session<'_, '_> {
         let outcome = self.engine.run(&mut source).expect("there is a step");
         let during = start..access.clock.now();
 
-        let new_id = self
-            .faults
-            .latest_id()
-            .filter(|id| Some(*id) != earlier_fault);
-        // A control step injects faults only to achieve its goal, so the reply ignores them.
-        let new_id = new_id.filter(|_| !matches!(step, Step::Control(_)));
+        // The reply describes the fault that the step has injected, if any. A control step, such as
+        // a steered election, injects faults only to achieve its goal, so those are ignored.
+        let latest_id = self.faults.latest_id();
+        let has_own_fault = latest_id != earlier_fault && !matches!(step, Step::Control(_));
+        let new_id = latest_id.filter(|_| has_own_fault);
         let fault = new_id.map(|id| self.faults.status(id));
 
         let reply = reply_to(&step, outcome, fault.as_ref(), length(&during));
@@ -325,7 +334,8 @@ fn has_acted(step: &Step, fault: Option<&FaultStatus>) -> bool {
     matches!(step, Step::Heal(_) | Step::Workload(_)) || fault.is_some_and(may_take_effect)
 }
 
-/// Returns the step that repeats the effect of `step` without being missed, if it is an election.
+/// If `step` is an election, returns one that only asks the node to campaign. That repeats the
+/// effect of a lost election, without being missed in a replay.
 fn as_campaign(mut step: Step) -> Option<Step> {
     let Step::Control(Control::Election { goal, .. }) = &mut step else {
         return None;

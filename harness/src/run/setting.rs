@@ -35,7 +35,7 @@ pub(crate) struct RunSetting {
     /// The run directory.
     pub(crate) directory: RunDirectory,
     pub(crate) clock: RunClock,
-    /// The source of the run's deployment.
+    /// The place in which the nodes run: this machine, an external cluster, or a simulation.
     pub(crate) site: Box<dyn Site>,
     /// The request to stop early, made by Ctrl-C or another signal.
     pub(crate) interrupt: Interrupt,
@@ -43,9 +43,9 @@ pub(crate) struct RunSetting {
     pub(crate) violation: FirstViolation,
     /// The build under test.
     pub(crate) build: Build,
-    /// The entries of the known findings that apply.
+    /// The findings that the user has accepted, as far as they apply to this run.
     pub(crate) known: Vec<KnownEntry>,
-    /// The limit on the whole run.
+    /// The time limit on the whole run.
     pub(crate) limit: Option<Limit>,
     /// The command line that repeats the run.
     pub(crate) rerun: Rerun,

@@ -1,4 +1,4 @@
-//! What a run knows about the shards of its target, and the one on which it acts.
+//! Tracks the shards of a target: the parts of its data that have their own replicas and leader.
 //!
 //! ```text
 //!   statuses ───▶ Layout   who holds and leads each shard   ─▶ `$leader`, quorums
@@ -32,6 +32,7 @@ pub(crate) struct Shards(Mutex<State>);
 struct State {
     layout: Layout,
     routes: Routes,
+    /// The name of the shard on which faults and steps act.
     focus: Option<String>,
     interest: Interest,
     /// The number of operations on the shard in focus that each node has served.
@@ -49,7 +50,8 @@ pub(super) enum Interest {
 }
 
 impl State {
-    /// Returns the shard whose answers alone count, if there is one.
+    /// Returns the shard in focus if steps wait only for its responses. They do not if it gets no
+    /// writes, because such a wait would never end.
     fn awaited(&self) -> Option<&str> {
         let focus = self.focus.as_deref()?;
         (self.interest == Interest::Focus && self.routes.is_in_use(focus)).then_some(focus)
@@ -66,7 +68,7 @@ impl Shards {
         }))
     }
 
-    /// Takes the `replicas` of `node`, or `None` if it does not respond.
+    /// Records the shards that `node` reports holding. `replicas` is `None` if it does not respond.
     pub(super) fn note_status(&self, node: Node, replicas: Option<&BTreeMap<String, Replica>>) {
         let mut state = self.0.lock();
         state.layout.update(node, replicas);
@@ -75,7 +77,8 @@ impl Shards {
         }
     }
 
-    /// Takes a completed operation. Returns false if it says nothing about the shard in focus.
+    /// Records a completed operation. Returns false if it does not count for waiting steps, because
+    /// it did not go to the shard that they wait for.
     pub(super) fn note_operation(&self, completion: &Completion<'_>) -> bool {
         let mut state = self.0.lock();
         if state.focus.is_none() {
@@ -93,7 +96,7 @@ impl Shards {
     }
 
     /// Moves the focus to the shard whose `turn` it is, preferably among those that hold objects
-    /// of the workload. Returns its name.
+    /// (keys) of the workload. `turn` is an index that wraps around. Returns the shard's name.
     pub(super) fn take_turn(&self, turn: u64) -> Option<String> {
         let mut state = self.0.lock();
         let mut names = state.layout.names();
@@ -143,7 +146,7 @@ impl Shards {
         self.0.lock().routes.home(request).map(str::to_owned)
     }
 
-    /// Directs the workers from `now` on.
+    /// Sets the shards to which the workers should send most of their requests from `now` on.
     pub(super) fn set_interest(&self, interest: Interest, now: Time) {
         let mut state = self.0.lock();
         if std::mem::replace(&mut state.interest, interest) != interest {

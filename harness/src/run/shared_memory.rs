@@ -11,8 +11,8 @@ use std::{env, fs, io};
 
 const DIRECTORY: &str = "/dev/shm";
 
-/// A tmpfs that hides the machine's `/dev/shm` in the sandbox. Dropping it uncovers that again,
-/// because the user may have asked for a report there.
+/// A tmpfs that hides the machine's `/dev/shm` in the sandbox. Dropping it unmounts the tmpfs,
+/// because the user may have asked for a report to be written to the real `/dev/shm`.
 pub(super) struct SharedMemory(());
 
 impl SharedMemory {
@@ -46,6 +46,9 @@ impl Drop for SharedMemory {
 }
 
 /// Returns the entries of the machine's `/dev/shm` that the run needs, such as its own directory.
+///
+/// This is a heuristic. An entry counts as needed if its path occurs in the environment, in the
+/// harness's own paths, in the nodes' `commands` or in the plan.
 pub(super) fn needed_entries(plan: &Plan, commands: &BTreeMap<Node, NodeCommand>) -> Vec<PathBuf> {
     let mut paths = Vec::from_iter(env::vars_os().map(|(_, value)| PathBuf::from(value)));
     paths.extend(env::split_paths(&env::var_os("PATH").unwrap_or_default()));

@@ -1,4 +1,5 @@
-//! The places in which a cluster can run.
+//! The *sites*, which are the places in which a cluster can run: this machine (`local`), hosts on
+//! which it already runs (`external`), or nodes that the caller supplies (`provided`).
 
 mod external;
 mod local;

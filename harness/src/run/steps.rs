@@ -1,5 +1,8 @@
 //! Executes the steps of a plan. The nemesis's engine makes all decisions, and this module supplies
 //! the clock, the observations and the threads of the faults.
+//!
+//! An *outage* is a period in which the cluster served no write for too long, although the active
+//! faults left enough nodes for that.
 
 mod live_cluster;
 mod running_fault;
@@ -89,15 +92,19 @@ impl StepRunner<'_> {
     /// run has no reason to wait for a recovery.
     fn ends_at(&self, outage: &Outage, finished: &[FaultReport]) -> bool {
         let InjectionContext { plan, nodes, .. } = self.context;
+
+        // A node may be stalled only because healing a clock fault moved its clock backward.
         let stepped_back = SteppedBack::candidates(finished, outage.end_ns, plan, &**nodes);
         let may_be_excused = !stepped_back.is_empty();
         let is_decisive = self.forbids_outages() && !may_be_excused;
 
-        // An external cluster outlives the run, and a stale final read would look like a loss.
+        // Two kinds of cluster must recover anyway. An external one outlives the run. In one whose
+        // replicas may lag, a final read before the recovery would look like a lost write.
         let needs_recovery =
             plan.cluster.external().is_some() || plan.checks.guarantees.needs_convergence();
 
-        // Only a cluster that serves can undo a membership change, so healing cannot end this.
+        // Only a cluster that serves can undo a membership change. If all faults of the outage are
+        // such changes, healing cannot end it, and waiting is pointless.
         let is_deadlock = outage.faults.iter().all(|id| {
             let fault = self.fault_states.fault(*id);
             fault.is_some_and(|fault| fault.class() == FaultKind::Membership)
@@ -134,7 +141,8 @@ impl StepRunner<'_> {
             recovery_bound: self.recovery_bound(),
             demand: plan.faults.availability().unwrap_or_default(),
             is_service_promised: plan.faults.availability().is_some(),
-            // A request crosses several links before its client gives up.
+            // A request crosses several links before its client gives up, so the delay of one link
+            // must be a small part of the timeout.
             delay_max: DELAY_MAX.min(op_timeout / 20),
             nodes_with_clients: nodes_with_clients.into_iter().collect(),
         }
@@ -145,7 +153,8 @@ impl StepRunner<'_> {
         let plan = &self.context.plan;
         let mut bound = plan.phases.recovery_bound.0.max(self.context.times.elect);
 
-        // With an unbounded backoff, a connection stays silent for as long as it was partitioned.
+        // If TCP's retransmission backoff is unbounded, a connection can stay silent after a heal
+        // for as long as it was partitioned.
         let network = self.injector.backends.network.as_deref();
         if !network.is_some_and(Network::bounds_tcp_backoff) {
             bound *= 2;
@@ -163,7 +172,8 @@ impl EpisodeListener for StepRunner<'_> {
         let cluster = &self.context.cluster;
         let names = episode.workloads.iter();
         let mut workloads = Vec::from_iter(names.filter_map(|name| name.parse().ok()));
-        // The theme's own workloads may have no object in the episode's shard.
+        // With several shards, the episode's preferred workloads may have no key in the shard that
+        // it tests. An empty list makes the clients use all workloads.
         if cluster.shards.names().len() > 1 {
             workloads.clear();
         }
@@ -185,6 +195,7 @@ impl EpisodeListener for StepRunner<'_> {
         } = self.context;
         live.announce_episode(&record, plan.faults.episodes().len(), time_left);
 
+        // `end` runs before the verdict, so only an outage that no excuse can cover stops the run.
         let is_certain = |symptom| !Circumstances::during_run(&[]).has_excuse_for(symptom);
         let is_violation = outage(&record, self.forbids_outages()).is_some_and(is_certain);
         if is_violation && plan.phases.stop_on_violation {

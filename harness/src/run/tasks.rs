@@ -1,5 +1,6 @@
-//! Runs a target's own commands and requests for a node, and decides whether a failure shows an
-//! error in their declaration.
+//! Runs *tasks*: the commands and requests that a target declares for a node, such as a readiness
+//! test, an admin operation or a step of a custom fault. Also decides whether a failure shows an
+//! error in that declaration. A task's *key* is its name in `target.toml`.
 //!
 //! An injected fault can make a correct command fail. A command therefore counts as wrong only if
 //! it failed while its node was serving and no other fault was active.
@@ -134,7 +135,9 @@ impl Tasks {
             | Task::Recover
             | Task::External(_) => {}
             _ if !is_unexplained() => {}
+            // A custom fault must always be able to start and to heal.
             Task::Custom(_, CustomStep::Inject | CustomStep::Heal) => self.error.raise(message),
+            // Other tasks may fail at times. `conclude` reports those that never succeed.
             Task::Custom(..) | Task::Admin(_) => {
                 self.state.lock().suspects.insert(key, message);
             }

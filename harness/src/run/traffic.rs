@@ -1,4 +1,5 @@
-//! The link between episodes and workers: the requested traffic, and the completed writes.
+//! The state that the steps of an episode share with the workers, which send the requests. Steps
+//! say how much traffic they need, and workers count the writes that were answered.
 //!
 //! Most of an episode is spent in elections and restarts, where more requests would only cost CPU
 //! time. Workers therefore send at their full rate only while a step needs their responses.
@@ -24,9 +25,9 @@ struct State {
     workloads: Vec<WorkloadName>,
     /// Whether the current episode looks for stale reads.
     favors_reads: bool,
-    /// The time before which an operation was not affected by the current faults.
+    /// The time at which the faults last changed. Writes that were sent earlier are not counted.
     since: Time,
-    /// Whether a write that was sent since then has been answered.
+    /// Whether a write that was sent after `since` has been answered.
     is_serving: bool,
     /// Whether a step waits for responses.
     is_awaited: bool,
@@ -39,7 +40,8 @@ struct State {
 }
 
 impl Traffic {
-    /// Limits a mixed workload to `workloads`, unless that is empty.
+    /// Limits a mixed workload to `workloads`, unless that is empty. With `favors_reads`, the
+    /// workers that only read send at their full rate.
     pub(super) fn focus(&self, workloads: Vec<WorkloadName>, favors_reads: bool) {
         let mut state = self.state.lock();
         state.workloads = workloads;
@@ -99,7 +101,7 @@ impl Traffic {
         }
     }
 
-    /// From now on, counts only operations that were sent after `time`.
+    /// Records that the faults changed at `time`. From now on, only later writes are counted.
     pub(super) fn mark(&self, time: Time) {
         let mut state = self.state.lock();
         state.since = time;

@@ -1,4 +1,8 @@
 //! Checks the history while it is being recorded, and reports the first definite violation.
+//!
+//! A violation that matches a *known finding*, a bug that the user has accepted, is not reported.
+//! Matching needs the kind of the anomaly, such as a stale read. A *diagnosis* derives that kind
+//! from the history so far, which is kept in memory for this purpose.
 
 use super::live::Live;
 use crate::checks::diagnosis::{early_kinds, may_become};
@@ -31,6 +35,7 @@ pub(super) fn watch(
 ) -> io::Result<Sender<Event>> {
     let (sender, events) = channel();
     let check_all = move || {
+        // Stop at the first result that is a violation or an error.
         let mut results = events.iter().map(|event| watcher.observe(event));
         match results.find_map(Result::transpose) {
             None => {}
@@ -60,8 +65,9 @@ pub(super) struct Watcher {
     count: u64,
     /// The events so far as JSON, which is several times smaller, while they can serve a diagnosis.
     history: Option<Vec<u8>>,
-    /// The workloads whose violation may be known. A monitor repeats its first one.
-    dismissed: BTreeSet<Option<String>>,
+    /// The workloads for which a violation has been examined. The monitor keeps returning a
+    /// workload's first violation, so its later results are skipped.
+    examined_workloads: BTreeSet<Option<String>>,
 }
 
 impl Watcher {
@@ -76,7 +82,7 @@ impl Watcher {
             monitor,
             known,
             count: 0,
-            dismissed: BTreeSet::new(),
+            examined_workloads: BTreeSet::new(),
         }
     }
 
@@ -97,7 +103,7 @@ impl Watcher {
         let Some(finding) = self.monitor.observe(&event)? else {
             return Ok(None);
         };
-        let is_first_of_workload = self.dismissed.insert(finding.workload.clone());
+        let is_first_of_workload = self.examined_workloads.insert(finding.workload.clone());
         if !is_first_of_workload {
             return Ok(None);
         }

@@ -5,6 +5,9 @@
 //!   process 13                          ├─ ok ─┤ ├─ ok ─┤    the same worker continues
 //! ```
 //!
+//! An operation that ends with `info` may still take effect later, so its process can never
+//! continue. The worker then adds a fixed *stride* (10 above) to its process id.
+//!
 //! The worker takes both timestamps itself, immediately before the request and after the response.
 //! It enforces the timeout regardless of what the target does, and sends each operation only once.
 //! Reads of the entire data set grow with the history, so they have a separate timeout.
@@ -61,7 +64,8 @@ pub(crate) struct WorkerContext {
     pub(crate) stride: u64,
     /// Whether episodes wait for writes. Otherwise any answer counts.
     pub(crate) has_writes: bool,
-    /// Whether a process is a session, which ends when its client is replaced.
+    /// Whether the checked guarantees apply per session. A process then stands for one connection,
+    /// so a worker continues as a new process whenever its client is replaced.
     pub(crate) has_sessions: bool,
     /// Set once an operation has succeeded without its client naming the node that answered.
     pub(crate) has_unknown_responder: Arc<AtomicBool>,
@@ -100,8 +104,8 @@ impl WorkerContext {
     }
 }
 
-/// The time after its timeout for which the response to a removal is still accepted. Only that
-/// response names the element, and a busy machine can delay it.
+/// The time after its timeout for which the response to a removal, such as a dequeue, is still
+/// accepted. Only that response names the removed element, and a busy machine can delay it.
 const TAKEN_GRACE: Duration = Duration::from_secs(1);
 
 /// The signals with which a run controls its workers. Clones share their state.
@@ -109,7 +113,9 @@ const TAKEN_GRACE: Duration = Duration::from_secs(1);
 pub(super) struct WorkerControl {
     /// Closed while a scenario pauses the workload.
     pub(super) gate: Gate,
+    /// The request rate and the workloads that the current episode asks for.
     pub(super) traffic: Traffic,
+    /// The operations that a step wants sent to particular nodes.
     pub(super) aimed: AimedOrders,
     /// Cancelled when the warm-up ends.
     pub(super) main_begun: CancellationToken,
@@ -284,8 +290,9 @@ impl ClientSession {
         let wait = self.context.within_limit(deadline + grace);
         let reply = timeout(wait, client.invoke_request(request)).await;
         let completed_at = clock.now();
-        let responder = reply.as_ref().ok().and_then(|_| client.answered_by());
-        let responder = responder
+        // A client may follow a redirect, so another node than `self.node` may have responded.
+        let responder_ip = reply.as_ref().ok().and_then(|_| client.answered_by());
+        let responder = responder_ip
             .map(|ip| self.context.node_index(ip))
             .transpose()?;
         let timed_out = |_| Reply::info("TIMEOUT", format!("no response within {deadline:?}"));
@@ -317,11 +324,13 @@ impl ClientSession {
                 self.latency = Some(Duration::from_nanos(completed_at.0 - sent.0));
                 self.client = Some((deadline, client));
             }
+            // The node has responded by declining, so the session can keep its connection.
             Outcome::Fail(_) if self.context.has_sessions && reply.code == DECLINED => {
                 self.client = Some((deadline, client));
             }
             // Drop the client after a failure, because a response may still be in flight.
             Outcome::Fail(_) => self.end_session(),
+            // The operation may still take effect, so the worker continues as a new process.
             Outcome::Info(_) => self.process.0 += self.context.stride,
         }
         Ok(reply.outcome)

@@ -33,8 +33,12 @@ pub(super) fn check(access: &Access) -> Result<Reply, String> {
     let mut validity = worst.unwrap_or(Validity::Unknown);
     let mut lines = Vec::from_iter(findings.iter().filter_map(describe));
     if validity == Validity::Invalid {
+        // Programs that the user ran with `exec` are not in the history, and may be the cause.
         let first_exec = access.interaction.first_exec.get();
         lines.extend(first_exec.map(|&since| OwnCommands { since }.to_string()));
+
+        // A target with a loss window may lose the writes that it acknowledged around a fault, and
+        // the checks here do not know the times of the faults.
         if access.plan.checks.guarantees.loss_window.is_some() {
             lines.push("only the verdict can tell if the loss window permits this".to_owned());
             validity = Validity::Unknown;
@@ -61,6 +65,7 @@ fn history_so_far(access: &Access) -> io::Result<HistoryFile> {
     Ok(HistoryFile::of(&access.directory, count))
 }
 
+/// Runs the workload's consistency checks on `history`.
 fn findings(access: &Access, history: &HistoryFile) -> Result<Vec<Finding>, Failure> {
     let budget = Budget {
         wall_max: Some(SEARCH_TIME_MAX),

@@ -1,4 +1,5 @@
-//! The commands `exec` and `shell`. In this file, a `node` of `None` means the clients' host.
+//! The prompt's commands `exec` and `shell`, which run a program of the user's in the network of a
+//! node or of the clients. In this file, a `node` of `None` means the clients' network.
 
 use super::{Access, LookUp};
 use crate::prompt::program::{Finished, run_captured, run_on_terminal};
@@ -70,7 +71,7 @@ pub(super) fn shell(access: &Access, node: Option<Node>) -> Result<Reply, String
         Ok(preferred) if !is_container => preferred,
         _ => "sh".to_owned(),
     };
-    // The exit status of a shell is only that of its last command.
+    // Discard the reply, because a shell's exit status is only that of its last command.
     exec(access, node, &[shell]).map(|_| Reply::default())
 }
 
@@ -89,11 +90,12 @@ fn run(access: &Access, node: Option<Node>, arguments: &[String]) -> io::Result<
         }
     };
 
+    // The history lacks whatever the program sends, so reports mention when the first one started.
     access
         .interaction
         .first_exec
         .get_or_init(|| access.clock.now());
-    // A program has the network of the thread that starts it.
+    // A child process inherits the network namespace of the thread that starts it.
     let network = &access.nodes.tasks.network;
     let thread = match node {
         Some(node) => network.namespace(node).spawn("exec", run)?,
@@ -114,6 +116,9 @@ fn run(access: &Access, node: Option<Node>, arguments: &[String]) -> io::Result<
 fn command(access: &Access, node: Option<Node>, arguments: &[String]) -> io::Result<Command> {
     let programs = &access.parts.programs;
     let launcher = node.and_then(|node| programs.command_in(node, arguments.to_vec()));
+
+    // If the target has no launcher for the node, as it has for a container, run the program
+    // directly. It must not inherit the path to which nodes write their protocol events.
     let mut command = launcher.unwrap_or_else(|| {
         let mut plain = Command::new(&arguments[0]);
         plain.args(&arguments[1..]);

@@ -1,4 +1,4 @@
-//! The command `logs`.
+//! The prompt's command `logs`, which shows the latest output of the nodes.
 
 use super::{Access, LookUp};
 use crate::prompt::Reply;
@@ -22,6 +22,7 @@ pub(super) fn logs(
     let logs = NodeLogs::open(access.directory.path());
     let mut lines = Vec::new();
     for node in nodes {
+        // Read the whole log, and keep its last `count` lines. Returning true continues the read.
         let mut latest = VecDeque::new();
         logs.read(node, &(Time(0)..Time(u64::MAX)), |line| {
             latest.push_back(line);

@@ -1,4 +1,4 @@
-//! The command `status`.
+//! The prompt's command `status`, which shows the nodes, the active faults and the throughput.
 
 use super::Access;
 use crate::prompt::Reply;
@@ -10,7 +10,7 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-/// The reciprocal of the time, in seconds, for which operations are counted.
+/// Operations are counted for half a second. This factor turns that count into a rate.
 const SAMPLES_PER_SECOND: u32 = 2;
 
 /// The state of one node.
@@ -89,6 +89,7 @@ fn measure_rates(access: &Access) -> Option<[u64; 3]> {
 }
 
 fn line_of(access: &Access, node: Node) -> NodeLine {
+    // In a paused run, the nodes are frozen and cannot respond, so show their last status.
     let report = match &access.frozen_reports {
         Some(reports) => reports.get(&node).cloned(),
         None => access.cluster.view(node),

@@ -1,4 +1,9 @@
-//! Finds the test commands of one template, and decides which of them starts next.
+//! Finds the Antithesis test commands of one template, and decides which of them starts next.
+//!
+//! A template is a directory of executables in a container, and the prefix of a file's name gives
+//! its kind. *Drivers* generate the load. Parallel drivers may run together, a serial driver runs
+//! without other drivers, and a singleton driver runs once, as the only driver of the run. An
+//! `anytime_` command may run alongside any driver.
 
 use crate::finding::facts::CommandKind as Kind;
 use crate::target::image::{Running, TEST_COMMANDS};
@@ -85,6 +90,7 @@ impl Template {
             }
         }
 
+        // A template is useless if none of its commands runs while faults are injected.
         templates.retain(|_, commands| {
             commands
                 .iter()
@@ -173,12 +179,15 @@ impl Template {
 
         let driver = self.waiting.clone().filter(can_start);
         let anytime = self.choose(&[Kind::Anytime]).filter(is_up);
+
+        // Choose at random between that driver and an `anytime_` command, as far as each may start.
         let mut candidates = Vec::from_iter(driver);
         if !running.contains(&Kind::Anytime) {
             candidates.extend(anytime);
         }
         let next = candidates.choose(&mut self.rng)?.clone();
 
+        // A driver that starts gives up its turn, and no driver follows a singleton.
         match next.kind {
             Kind::Anytime => {}
             Kind::Singleton => {

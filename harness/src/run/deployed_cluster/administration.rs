@@ -1,4 +1,8 @@
-//! The fault backend for admin commands. It also starts the nodes that a membership change adds.
+//! The fault backend for admin commands, such as leadership transfers and membership changes.
+//!
+//! A membership change also concerns processes, so this backend starts the nodes that it adds.
+//! Those are removed members or *spares*, which are extra nodes outside the initial cluster. The
+//! [`Roster`] tracks the [`Standing`] of each node that is leaving or joining.
 
 use super::nodes::Nodes;
 use super::roster::{Roster, Standing, has_left, transitions};
@@ -22,8 +26,9 @@ const REJOIN_DELAY: Duration = Duration::from_secs(1);
 pub(super) struct Administration {
     pub(super) nodes: Arc<Nodes>,
     pub(super) roster: Arc<Roster>,
+    /// The kinds of command that the target supports.
     pub(super) kinds: BTreeSet<AdminCommandKind>,
-    /// Whether the status polls are the source of [`Admin::standing`].
+    /// Whether a node's replication status comes from the regular polls, instead of a query.
     pub(super) is_polled: bool,
     /// The time that a new member may take to respond.
     pub(super) start_timeout: Duration,
@@ -72,6 +77,7 @@ impl Administration {
             leaders.count += 1;
         }
 
+        // For a node with shards, the voters are those of the shard on which faults act.
         let voters = match status.shards.and(tasks.cluster.shards.focused()) {
             Some(shard) => BTreeSet::from_iter(shard.members),
             None => status.members.unwrap_or_default(),
@@ -99,6 +105,8 @@ impl Administration {
     fn start_new_members(&self, status: &mut NodeStatus) -> Result<(), String> {
         let members = &status.voters | &status.learners;
         for &node in &members {
+            // Start a node that has just been added, and restart one that exited before it
+            // responded.
             let since = match self.roster.get(node) {
                 None | Some(Standing::Outside | Standing::Kept) => continue,
                 Some(Standing::Added) => {
@@ -138,7 +146,8 @@ impl Administration {
             self.roster.set(node, Some(Standing::Starting(started)));
         }
 
-        // If healing began before the node is listed, it would find nothing to remove.
+        // Wait until the node is listed as a member. If the fault's heal began earlier, it would
+        // find nothing to remove.
         while started.elapsed() < self.start_timeout && !self.nodes.has_died(node) {
             std::thread::sleep(RETRY_DELAY);
             let is_polled = cluster.await_poll(node, started);
@@ -188,6 +197,7 @@ impl Administration {
     fn send(&self, node: Node, command: &AdminCommand) -> Result<(), AdminError> {
         self.start_spares(node, command)?;
 
+        // Update the roster before sending, because a removed node may exit before the response.
         let mut old_standings = Vec::new();
         for (subject, next) in self.transitions(node, command) {
             old_standings.push((subject, self.roster.get(subject)));
@@ -223,7 +233,9 @@ impl Administration {
             None => "the target does not declare this operation".to_owned(),
         };
 
-        // An earlier attempt may have added the node, so only a removal is taken back.
+        // The command was refused, so a node that it would have removed is still a member. A node
+        // that it would have added keeps its new standing, because an earlier attempt may have
+        // succeeded.
         for (subject, standing) in old_standings {
             if self.roster.get(subject) == Some(Standing::Outside) {
                 self.roster.set(subject, standing);
@@ -269,7 +281,8 @@ impl Admin for Administration {
             return false;
         }
 
-        // It is still a voter, so it keeps its data.
+        // The node obeyed a removal that was never committed. It is still a voter, so it restarts
+        // with its data.
         self.roster
             .set(member, Some(Standing::Starting(Instant::now())));
         self.nodes.start(member).is_ok()

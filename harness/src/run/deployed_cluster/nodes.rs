@@ -25,7 +25,9 @@ pub(in crate::run) struct Nodes {
     processes: Arc<dyn Lifecycle>,
     /// See [`Deployment::controls_starts`].
     controls_starts: bool,
+    /// The log of how to undo custom faults, which an external cluster needs.
     undo_recorder: Option<UndoRecorder>,
+    /// The runner of the commands that the target declares, such as `recover`.
     pub(in crate::run) tasks: Arc<Tasks>,
     topology: Topology,
     programs: Arc<dyn NodePrograms>,
@@ -130,7 +132,7 @@ impl Nodes {
         }
     }
 
-    /// Returns true for a spare that has not been started.
+    /// Returns true for a spare, a node outside the initial cluster, that has not been started.
     pub(in crate::run) fn is_unused_spare(&self, node: Node) -> bool {
         node.0 > self.topology.count() && matches!(self.state(node), State::Absent)
     }
@@ -173,6 +175,8 @@ impl Nodes {
         let positions: Vec<i128> = positions.into_iter().collect::<Result<_, _>>()?;
 
         let ranked = members.iter().zip(positions);
+
+        // `max_by_key` would return the last of several equal positions, instead of the first.
         let highest = ranked.min_by_key(|(_, position)| Reverse(*position));
         let (node, _) = highest.expect("a group has a node");
         Ok(*node)

@@ -18,7 +18,7 @@ use std::time::Instant;
 /// The situation of a node that is not an ordinary member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Standing {
-    /// A spare, or a node that may have been removed.
+    /// A node that has never been a member (a spare), or one that may have been removed.
     Outside,
     /// A member whose removal was never committed. It may still obey the request and exit cleanly.
     Kept,
@@ -48,6 +48,8 @@ impl Roster {
     /// Returns the situation of `node`, or `None` if it is an ordinary member.
     pub(super) fn get(&self, node: Node) -> Option<Standing> {
         let standing = self.nodes.lock().get(&node).copied();
+
+        // A starting node becomes an ordinary member as soon as it has responded to a poll.
         standing.filter(|standing| match standing {
             Standing::Starting(since) => !self.cluster.has_responded_since(node, *since),
             Standing::Outside | Standing::Kept | Standing::Added => true,
@@ -104,9 +106,12 @@ pub(super) fn transitions(
     standing: impl Fn(Node) -> Option<Standing>,
 ) -> Vec<(Node, Standing)> {
     match command {
-        // A leader can list a removed node as a learner again without being asked, for example
-        // because of outdated gossip. That node is then only promoted, but must be started too.
-        // A node that is already starting must not be erased because a stale status omitted it.
+        // A promotion also counts as an addition. A leader can list a removed node as a learner
+        // again on its own, for example because of outdated gossip. The node then gets only
+        // `Promote`, but must be started too.
+        //
+        // The guard excludes a node that is already starting. A stale status can cause a repeated
+        // command for it, and marking it `Added` again would erase its data.
         AdminCommand::AddLearner(node) | AdminCommand::Promote(node)
             if matches!(standing(*node), Some(Standing::Outside | Standing::Kept)) =>
         {

@@ -1,4 +1,8 @@
 //! Turns the Antithesis SDK records of one node into events.
+//!
+//! A program that uses the SDK writes a JSON line, a *record*, when it declares an assertion, when
+//! it evaluates one (a *hit*), and when its setup is complete. Records arrive in two ways: through
+//! the [`SdkOutput`] that all processes of the node share, and in ordinary files next to it.
 
 use super::sdk_output::SdkOutput;
 use super::tail::{LINE_BYTES_MAX, Lines, Tail};
@@ -17,6 +21,7 @@ pub(super) struct AssertionReader {
     output: Option<SdkOutput>,
     /// The unfinished line of each writer of `output`.
     unfinished: BTreeMap<Writer, Lines>,
+    /// The read position in each ordinary file.
     files: BTreeMap<PathBuf, Tail>,
     records: Records,
 }
@@ -69,6 +74,14 @@ impl AssertionReader {
     /// Returns the events of the new records, and a message for each that is unusable. A file that
     /// cannot be read is an error only if this call `is_last`.
     pub(super) fn read(&mut self, is_last: bool) -> Vec<Result<NodeEventKind, String>> {
+        self.read_shared_output();
+        self.read_files(is_last);
+        std::mem::take(&mut self.records.new)
+    }
+
+    /// Reads the new writes to the [`SdkOutput`]. Threads may interleave their writes, so the
+    /// lines of each are assembled separately.
+    fn read_shared_output(&mut self) {
         let records = &mut self.records;
         if let Some(output) = &self.output {
             for (writer, bytes) in output.writes.try_iter() {
@@ -86,10 +99,19 @@ impl AssertionReader {
             }
             !lines.is_empty()
         });
+    }
 
+    /// Reads the new lines of the ordinary files. Reports an unreadable one if this call
+    /// `is_last`.
+    fn read_files(&mut self, is_last: bool) {
+        let records = &mut self.records;
         for path in files(&self.directory) {
             let name = path.file_name().unwrap_or_default();
             let source = path.display().to_string();
+
+            // A `.jsonl` file holds only records, and so does a file that is named after a pid,
+            // which replaces the shared output if FUSE is unavailable. Any other file may mix
+            // records with unrelated lines, which are skipped.
             let is_pid = name.as_encoded_bytes().iter().all(u8::is_ascii_digit);
             let has_only_records = is_pid || source.ends_with(".jsonl");
             let mut visit = |line: &str| {
@@ -109,8 +131,6 @@ impl AssertionReader {
                     .push(Err(format!("cannot read {source}: {error}")));
             }
         }
-
-        std::mem::take(&mut records.new)
     }
 }
 
@@ -134,7 +154,8 @@ fn files(directory: &Path) -> Vec<PathBuf> {
 impl Records {
     /// Parses `line`, which was read from `source`, and adds its events or its error.
     fn add(&mut self, source: &str, line: &str) {
-        // A file that was truncated under a writer has a hole before that writer's next record.
+        // If a file is truncated while a process has it open, that process continues at its old
+        // offset. The gap before its next record then reads as NUL bytes.
         let record = match line.trim_start_matches('\0').trim() {
             "" => return,
             _ if line.len() >= LINE_BYTES_MAX => Err("the record exceeds 1 MiB".to_owned()),

@@ -1,4 +1,7 @@
 //! Compares the state digests that the nodes of a group report for the same log index.
+//!
+//! A digest is a hash of a node's state. Replicas that have applied the same log must have the same
+//! state, so two different digests for one index show that they have diverged.
 
 use crate::finding::facts::NodeEventKind;
 use ordeal_nemesis::Node;

@@ -1,7 +1,8 @@
 //! Holds each failure that was matched in a log until the rest of its report has arrived.
 //!
-//! A pattern matches one line, which is often the same for every bug. The lines around it show
-//! what failed and where.
+//! A failure is a line that matches one of the target's patterns for errors, such as `panic`. That
+//! line is often the same for every bug. Its *report* consists of the lines around it, such as a
+//! message and a stack trace, which show what failed and where.
 
 use crate::finding::facts::{NodeEvent, NodeEventKind};
 use crate::time::clock::nanos;
@@ -27,7 +28,7 @@ const LINE_BYTES_MAX: usize = 2000;
 pub(super) struct HeldFailures {
     /// The last lines of the log.
     lines: VecDeque<String>,
-    /// The number of lines before those.
+    /// The number of earlier lines, which have been dropped from `lines`.
     dropped: usize,
     /// Each failure with the index of its line in the log, oldest first.
     held: VecDeque<(usize, NodeEvent)>,
@@ -40,6 +41,7 @@ impl HeldFailures {
             self.lines.pop_front();
             self.dropped += 1;
         }
+        // Keep the longest prefix that fits the limit and does not split a character.
         let end = (0..=LINE_BYTES_MAX).rfind(|end| line.is_char_boundary(*end));
         self.lines.push_back(line[..end.unwrap_or(0)].to_owned());
 
@@ -72,6 +74,8 @@ impl HeldFailures {
         let (index, mut failure) = self.held.pop_front()?;
         if let NodeEventKind::LogFailure { line, report, .. } = &mut failure.kind {
             let message = self.report(index).map(|report| report.message);
+
+            // A report that only repeats the matched line adds nothing.
             *report = message.filter(|message| message != line);
         }
         Some(failure)
@@ -83,10 +87,10 @@ impl HeldFailures {
 
     /// Returns the report around the failure in the line `index` of the log.
     fn report(&self, index: usize) -> Option<LoggedFailure> {
-        let own = index - self.dropped;
-        let first = own.saturating_sub(LINES_BEFORE);
+        let position = index - self.dropped;
+        let first = position.saturating_sub(LINES_BEFORE);
         let around = Vec::from_iter(self.lines.range(first..).map(String::as_str));
-        failure_at(&around.join("\n"), own - first)
+        failure_at(&around.join("\n"), position - first)
     }
 }
 

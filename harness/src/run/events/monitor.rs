@@ -1,4 +1,8 @@
-//! Turns the output and the SDK assertion files of the nodes into events.
+//! Turns the nodes' logs and their Antithesis SDK assertions into events.
+//!
+//! One thread reads the files periodically, and matches each log line against the target's
+//! patterns. A fault can also be *triggered* by a line, so the lines go to [`EventTraps`], which
+//! has the faults that wait for one.
 
 use super::EventStream;
 use super::assertions::AssertionReader;
@@ -231,6 +235,7 @@ impl NodeReader {
         traps: Option<&EventTraps>,
         is_last: bool,
     ) {
+        // Whether this call has already kept a failure.
         let mut has_failed = false;
         let mut visit = |line: &str| {
             if let Some(live) = &self.echo {
@@ -250,11 +255,15 @@ impl NodeReader {
                 }
 
                 let count = self.matches.entry(pattern).or_default();
-                // A fault may excuse all earlier failures, so each read still reports one.
+                // Beyond the limit, each call still keeps its first failure. A fault may excuse all
+                // the earlier ones, and a later one that counts must not be lost.
                 let is_first_failure = event.is_violation() && !has_failed;
                 if *count < MATCHES_MAX || is_first_failure {
                     has_failed |= event.is_violation();
                     *count = count.saturating_add(1);
+
+                    // A failure is held back until the lines after it, such as a stack trace,
+                    // arrive.
                     if event.is_violation() {
                         self.failures.hold(stream.stamp(self.node, event));
                     } else {

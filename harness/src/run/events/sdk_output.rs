@@ -1,4 +1,5 @@
-//! The file that `ANTITHESIS_SDK_LOCAL_OUTPUT` names for all processes of a node.
+//! The file to which all processes of a node write their Antithesis SDK assertions. They find it
+//! through the variable `ANTITHESIS_SDK_LOCAL_OUTPUT`.
 //!
 //! Most SDKs truncate it when they start, and then write at their own offset, so programs that
 //! shared an ordinary file would destroy each other's records. A pipe does not help, because Go's
@@ -26,8 +27,9 @@ pub(super) struct SdkOutput {
 }
 
 impl SdkOutput {
-    /// Creates the file `path`. It is a [`Sink`] or, without FUSE, a link that leads each process
-    /// to a file of its own in the same directory, whose name is its pid.
+    /// Creates the file `path` as a [`Sink`], a FUSE file that passes on every write. Without FUSE,
+    /// it is a link that leads each process to a file of its own, which is in the same directory
+    /// and is named after its pid.
     pub(super) fn mount(path: PathBuf) -> io::Result<Self> {
         File::create(&path)?;
         let (sender, writes) = channel();
@@ -44,12 +46,18 @@ impl SdkOutput {
     }
 }
 
-/// Replaces `path` with `/proc/self`, which is a relative link whose text is the reader's pid.
+/// Makes `path` a link that leads each process to the file that is named after its pid.
+///
+/// `/proc/self` is a relative link whose text is the pid of the process that reads it. Mounted on
+/// `path`, it therefore resolves to that name in the directory of `path`.
 fn link_to_pid(path: &Path) -> io::Result<()> {
     fs::remove_file(path)?;
+
+    // This link is only the mount point, so its text does not matter.
     symlink("pid", path)?;
 
-    // Only a descriptor can refer to a link itself.
+    // `mount` follows links in its paths. To mount the links themselves, open them without
+    // following them, and name them by their descriptors.
     let mut options = File::options();
     options.read(true).custom_flags(O_PATH | O_NOFOLLOW);
     let links = [options.open("/proc/self")?, options.open(path)?];

@@ -53,7 +53,9 @@ pub(super) struct Tail {
     offset: u64,
     /// Up to [`COMPARED_BYTES`] bytes before `offset`, as they were read.
     last: Vec<u8>,
+    /// The file's modification time at the last read.
     modified: Option<SystemTime>,
+    /// The unfinished last line.
     pub(super) lines: Lines,
 }
 

@@ -1,4 +1,7 @@
 //! The result of one attempt to break the connection of a write.
+//!
+//! To test a client, a proxy *disrupts* its write by dropping one part of the request or of the
+//! response. The outcome that the client then reports must agree with what happened on the node.
 
 use super::contradiction::Contradiction;
 use super::relay::BrokenConnection;
@@ -9,8 +12,9 @@ use ordeal_workloads::internal::DECLINED;
 
 /// The way in which an attempt ended.
 pub(super) enum Attempt {
+    /// The proxy broke the connection as planned.
     Disrupted(Box<DisruptedWrite>),
-    /// The write completed without the part that was to be dropped.
+    /// The write completed before the proxy saw the part that it was to drop.
     Completed,
     /// The write ended with this error before its disruption, which tests nothing.
     Failed(String),
@@ -21,6 +25,7 @@ impl Attempt {
     pub(super) fn undisrupted(reply: Reply) -> Self {
         match reply.outcome {
             Outcome::Ok(_) => Attempt::Completed,
+            // A node that declines an operation has responded, so the exchange was complete.
             Outcome::Fail(_) if reply.code == DECLINED => Attempt::Completed,
             Outcome::Fail(error) => Attempt::Failed(error.0),
             Outcome::Info(error) => Attempt::Failed(error.0),

@@ -6,9 +6,12 @@
 //!                                     ✗ relay ◀─response──   took effect: must not be `fail`
 //! ```
 //!
-//! A request or a response may consist of several parts and may follow a handshake, so the test
-//! drops each part in turn. It reads the effect of the write at the moment of the break, before the
-//! client can retry.
+//! The *relay* is a TCP proxy between the client and the nodes. A request or a response may consist
+//! of several parts (socket reads) and may follow a handshake, so the test drops each part in turn.
+//! It reads the effect of the write at the moment of the break, before the client can retry.
+//!
+//! The `test_` methods return a nested result. The outer error means that the test could not run,
+//! and the inner result is the test's own: a summary if it passed, or the client's mistake.
 
 use super::attempt::{Attempt, DisruptedWrite};
 use super::relay::{
@@ -220,12 +223,12 @@ impl DisruptedClients {
         operation: &DisruptedOperation,
         direction: Direction,
     ) -> Result<Result<String, String>, ClientError> {
-        let mut points = 0;
+        let mut broken_points = 0;
         for forwarded_parts in 0..PARTS_MAX {
             let cut = Disruption::Cut(direction, forwarded_parts);
             let disrupted = match self.send_when_ready(relay, operation, cut).await? {
                 Attempt::Disrupted(disrupted) => disrupted,
-                Attempt::Failed(error) if points == 0 => {
+                Attempt::Failed(error) if broken_points == 0 => {
                     return Ok(Ok(format!(
                         "skipped; fails on an intact connection: {error}"
                     )));
@@ -235,15 +238,15 @@ impl DisruptedClients {
             if let Some(contradiction) = disrupted.contradiction() {
                 return Ok(Err(contradiction.to_string()));
             }
-            points += 1;
+            broken_points += 1;
         }
 
-        let times = match points {
+        let times = match broken_points {
             0 => {
                 let reason = "skipped; the client reaches the nodes without TCP";
                 return Ok(Ok(reason.to_owned()));
             }
-            _ => counted(points, "point"),
+            _ => counted(broken_points, "point"),
         };
         if direction == Direction::Request {
             let summary = format!("no false `ok`; connection broken at {times}");
@@ -251,7 +254,7 @@ impl DisruptedClients {
         }
 
         // Withhold the last part but keep the connection open, so that the client must time out.
-        let hold = Disruption::Hold(points - 1);
+        let hold = Disruption::Hold(broken_points - 1);
         for timeout in SHORT_TIMEOUTS.into_iter().chain([self.timeout]) {
             let held = self.send_disrupted(relay, operation, timeout, hold);
             let Attempt::Disrupted(disrupted) = held.await? else {

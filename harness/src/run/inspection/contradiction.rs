@@ -55,6 +55,7 @@ impl Contradiction {
                 let error = error.0.to_string();
                 Some(Self::FalseFail { request, error })
             }
+            // The effect was observed before any retry, so after a retry `ok` may well be true.
             (Outcome::Ok(_), false) if !connection.is_retried => Some(Self::FalseOk { request }),
             (Outcome::Ok(_), true) if connection.is_retried && !write.request.may_be_repeated() => {
                 Some(Self::Retried { request })
@@ -62,6 +63,7 @@ impl Contradiction {
             (Outcome::Ok(_), true) if !connection.has_responded && !connection.is_retried => {
                 Some(Self::Unacknowledged { request })
             }
+            // With `info` for a dequeue, a client may name the element that it would have removed.
             (Outcome::Info(_), true) => {
                 let reported = reply.taken.clone()?;
                 let actual = write.taken.clone()?;

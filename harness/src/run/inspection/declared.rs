@@ -1,4 +1,5 @@
-//! Tests the declarations of a target by injecting each of its own faults once.
+//! Tests the commands that a target declares in its `target.toml`, such as admin operations and
+//! custom faults, by injecting a fault that uses each of them once.
 
 use super::InspectionResult;
 use crate::plan::{Faults, Plan};
@@ -10,7 +11,8 @@ use ordeal_nemesis::planner::internal::{Burst, declared_bursts, sequence};
 
 /// The longest time that the faults may take, in milliseconds.
 const TIME_MS: u64 = 3_600_000;
-/// A seed that selects the removal of a member, which also adds the node again.
+/// The seed decides which membership change is tested. This one selects the removal of a member,
+/// whose heal adds the node again, so that both commands run.
 const REMOVAL_SEED: u64 = 1;
 /// The duration of the crash of a group, and of the rest after it.
 const CRASH_MS: u64 = 100;
@@ -18,15 +20,18 @@ const REST_MS: u64 = 500;
 /// The duration of a node's crash that should cause an election, and of the rest after it.
 const FAILOVER_MS: u64 = 2000;
 
-/// Makes the schedule of `plan` one fault for each admin operation, custom fault and upgrade step,
-/// a crash of each group that has a recovery step, and a crash of each node that reports protocol
-/// events, so that it reports elections and restarts.
-/// An external cluster gets no faults.
+/// Replaces the faults of `plan` by the following ones, in sequence. An external cluster gets none.
+///
+/// - One fault for each admin operation, custom fault and upgrade step.
+/// - A crash of each whole group that has a `recover` command, which only such a crash runs.
+/// - A crash of each node that reports protocol events, so that elections and restarts occur.
 pub(crate) fn schedule_declared(plan: &mut Plan) {
     if !plan.capabilities().needs_sandbox {
         return;
     }
     let model = plan.cluster.model();
+
+    // A burst is one entry of the schedule: faults with their duration, and a rest after them.
     let mut bursts = declared_bursts(&model, REMOVAL_SEED);
     let roles = plan.cluster.declared_roles().into_iter();
     for role in roles.filter(|role| role.recover.is_some()) {
@@ -56,13 +61,14 @@ pub(crate) fn schedule_declared(plan: &mut Plan) {
     plan.phases.time = crate::config::span::Span::from_millis(TIME_MS);
 }
 
-/// Returns the result of one of those faults.
+/// Returns the test result of a fault that [`schedule_declared`] has planned.
 pub(super) fn result(report: &FaultReport) -> InspectionResult {
     InspectionResult {
         name: report.planned.fault.to_string(),
         result: match &report.effect {
             FaultEffect::Installed(confirmation) if report.healed => Ok(confirmation.to_string()),
-            // No client writes during these faults, so a periodic snapshot can come first.
+            // The node was already in the requested state. For example, no client writes during
+            // these faults, so a periodic snapshot can leave nothing for a requested one to do.
             FaultEffect::NoEffect(reason) if report.was_needless => {
                 Ok(format!("accepted but not confirmed, because {reason}"))
             }

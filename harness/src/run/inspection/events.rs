@@ -1,5 +1,8 @@
-//! Tests a target's protocol events: that they are well formed, and in an order that a correct
-//! system can have.
+//! Tests a target's protocol events, the lines in which its nodes report their Raft steps. They
+//! must be well formed, and in an order that a correct system can have.
+//!
+//! The run has already checked the events against Raft's invariants. This module turns the result,
+//! the `trace` finding, into advice for the author of the target.
 
 use super::InspectionResult;
 use crate::finding::anomaly_kind::AnomalyKind;
@@ -19,7 +22,9 @@ const PER_LINE: usize = 3;
 /// The facts of the trace finding that list what was checked.
 #[derive(Deserialize)]
 struct Checked {
+    /// The number of events of each kind.
     events: BTreeMap<Kind, u64>,
+    /// The invariants that could not be checked, each with what the events lacked for it.
     skipped: BTreeMap<Invariant, Vec<Need>>,
 }
 
@@ -32,7 +37,7 @@ pub(super) fn results(trace: &Finding) -> Vec<InspectionResult> {
     if let Some(gap) = trace.details.get::<TraceGap>() {
         return vec![named("events", Err(gap.to_string()))];
     }
-    // The auditor of a target in Rust has facts of its own.
+    // The finding may instead come from a target's own checker, whose details have another form.
     let Some(Checked { events, skipped }) = trace.details.get() else {
         return Vec::new();
     };
@@ -53,7 +58,7 @@ pub(super) fn results(trace: &Finding) -> Vec<InspectionResult> {
         Ok(format!(
             "{} are checked:{}",
             checked.clone().count(),
-            kinds_of(checked)
+            list_invariants(checked)
         )),
     ));
 
@@ -67,7 +72,7 @@ pub(super) fn results(trace: &Finding) -> Vec<InspectionResult> {
     }
     for ((_, missing), invariants) in by_missing {
         let events = names(missing.iter().copied(), " and ");
-        let enabled = kinds_of(invariants);
+        let enabled = list_invariants(invariants);
         let advice = format!("{events} did not occur, and would enable:{enabled}");
         results.push(named("skipped invariants", Ok(advice)));
     }
@@ -76,6 +81,7 @@ pub(super) fn results(trace: &Finding) -> Vec<InspectionResult> {
 
 /// Explains a violation. The faults of this run are mild, so wrong events are its likeliest cause.
 fn diagnosis(found: &TraceViolation) -> String {
+    // These are the kinds of event whose absence or delay would cause this violation.
     let suspects: &[Kind] = match found.violation.invariant {
         Invariant::SaveBeforePromise => &[Kind::Save],
         Invariant::SyncBeforeAck => &[Kind::Synced, Kind::Log],
@@ -107,7 +113,8 @@ fn names(needs: impl Iterator<Item = Need>, conjunction: &str) -> String {
     Vec::from_iter(quoted).join(conjunction)
 }
 
-fn kinds_of<'a>(invariants: impl IntoIterator<Item = &'a Invariant>) -> String {
+/// Lists the names under which reports show `invariants`, on indented lines.
+fn list_invariants<'a>(invariants: impl IntoIterator<Item = &'a Invariant>) -> String {
     let kind = |invariant: &Invariant| AnomalyKind::named(invariant.name()).to_string();
     let kinds = Vec::from_iter(invariants.into_iter().map(kind));
     let lines = kinds

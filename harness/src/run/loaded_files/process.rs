@@ -1,5 +1,7 @@
-//! Reads from `/proc` which files a process uses. It accesses none of them, because one on a
-//! simulated disk would count that as an operation of its node.
+//! Reads from `/proc` which files a process uses.
+//!
+//! This module never accesses those files themselves. A file may be on a simulated disk, which
+//! would count the access as an operation of its node.
 
 use crate::target::system::words_of;
 use std::fs;
@@ -21,14 +23,14 @@ pub(super) enum Access {
 /// Returns none for ordeal itself, or for a container, whose paths are those of its image.
 pub(super) fn files_of(pid: i32) -> Vec<(PathBuf, Access)> {
     let process = PathBuf::from(format!("/proc/{pid}"));
-    if has_same(&process, "exe") || !has_same(&process, "root") {
+    if leads_to_own_file(&process, "exe") || !leads_to_own_file(&process, "root") {
         return Vec::new();
     }
     [mapped(&process), open(&process), arguments(&process)].concat()
 }
 
 /// Returns true if the link `entry` of `process` leads to the same file as that of this process.
-fn has_same(process: &Path, entry: &str) -> bool {
+fn leads_to_own_file(process: &Path, entry: &str) -> bool {
     let inode = |process: &Path| {
         let metadata = process.join(entry).metadata().ok()?;
         Some((metadata.dev(), metadata.ino()))
@@ -43,6 +45,7 @@ fn mapped(process: &Path) -> Vec<(PathBuf, Access)> {
         let path = &line[line.find('/')?..];
         let access = match line.split(' ').nth(1)?.as_bytes() {
             [_, _, b'x', _] => Access::Execute,
+            // Writes reach the file only through a shared mapping.
             [_, b'w', _, b's'] => Access::Write,
             _ => Access::Read,
         };
@@ -66,8 +69,11 @@ fn open(process: &Path) -> Vec<(PathBuf, Access)> {
     links.flatten().filter_map(describe).collect()
 }
 
-/// Returns what the command line names. An interpreter has long closed its script, and a server its
-/// configuration. The program counts under this name too, which may later lead to another file.
+/// Returns the paths that the command line may name. These find the files that are no longer open,
+/// such as an interpreter's script or a server's configuration.
+///
+/// A program that was found through `PATH` is also returned under its bare name, because that name
+/// may lead to another file in a later run.
 fn arguments(process: &Path) -> Vec<(PathBuf, Access)> {
     let Ok(directory) = fs::read_link(process.join("cwd")) else {
         return Vec::new();

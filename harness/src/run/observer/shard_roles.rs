@@ -1,4 +1,6 @@
-//! Turns the replicas that one node reports into changes of its roles.
+//! Detects changes of one node's role in each shard.
+//!
+//! The status of a node with shards lists its *replicas*: one entry for each shard that it holds.
 
 use crate::target::parts::Replica;
 use std::collections::BTreeMap;
@@ -31,12 +33,13 @@ impl ShardRoles {
         });
         let before = std::mem::replace(&mut self.0, current.collect());
 
+        // A shard that is no longer listed gets a role that says why: the node has left the shard,
+        // or does not respond at all.
         let name = if replicas.is_some() { "left" } else { "silent" };
+        let absent = ShardRole { name, term: None };
         let mut changes = self.0.clone();
         for shard in before.keys() {
-            changes
-                .entry(shard.clone())
-                .or_insert(ShardRole { name, term: None });
+            changes.entry(shard.clone()).or_insert(absent);
         }
         changes.retain(|shard, role| before.get(shard) != Some(role));
         changes

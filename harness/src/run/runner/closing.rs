@@ -91,6 +91,7 @@ impl<'r> ClosingPhase<'r> {
         let topology = self.run.plan.cluster.topology();
         let group = topology.admin_group();
         let mut members = topology.members(Some(group));
+
         // With shards, only the replicas of the shard on which faults act can take turns.
         if topology.has_shards(members[0]) {
             members = self.run.cluster.shard_members().unwrap_or(members);

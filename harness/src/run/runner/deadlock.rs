@@ -59,6 +59,7 @@ pub(super) async fn heal_all(
 /// heal. Returns the time from which that bound was counted.
 async fn await_deadlock(run: &RunContext<'_>, injector: &FaultInjector) -> Time {
     let mut since = run.setting.clock.now();
+
     // If the last episode ended early (its `halt`), some of the bound has been spent already.
     if let Some(episode) = injector.last_episode() {
         match (episode.halt, episode.outage) {

@@ -71,6 +71,7 @@ impl FaultInjector {
         let plan = Variants::of(&run.plan).with_only_fault(planned);
         let injection = self.start(run, plan, Arc::default())?;
         let mut reports = injection.finish().await?.records;
+
         // The plan had exactly one fault, so there is exactly one report.
         Ok(reports.swap_remove(0))
     }
@@ -89,6 +90,7 @@ impl FaultInjector {
     ) -> Result<FaultReport, RunError> {
         let model = run.plan.cluster.model();
         let mut fault = model.parse(notation).expect("the notation is valid");
+
         // If all nodes have the same role, the only group is the whole cluster and needs no name.
         let has_several_roles = model.topology.roles.len() > 1;
         fault.scope = group.filter(|_| has_several_roles).map(str::to_owned);
@@ -111,6 +113,7 @@ impl FaultInjector {
         lost_files: Arc<Mutex<Vec<LostFiles>>>,
     ) -> Result<Injection, RunError> {
         let setting = run.setting;
+
         // In an interactive session, the nemesis thread takes its steps from the user's prompt.
         let is_interactive = plan.faults.source() == FaultSource::Prompt;
         let session = prompt::access(run).filter(|_| is_interactive);

@@ -84,6 +84,7 @@ impl<'r, 'a> MainPhase<'r, 'a> {
         earlier: Vec<FaultReport>,
     ) -> Result<(MainRecord, HealedFaults), RunError> {
         let setting = self.run.setting;
+
         // A limit on the whole run may leave less time than the plan asks for.
         let planned_time = self.run.plan.phases.time.0;
         let shortened_time = setting
@@ -111,6 +112,7 @@ impl<'r, 'a> MainPhase<'r, 'a> {
         setting.declaration_error.check()?;
 
         let mut faults = self.finish(earlier, heal).await?;
+
         // The alarm means that evidence could not be written, so the run cannot be checked.
         if setting.directory.alarm().is_raised() {
             return Err(RunError::InterruptedEarly);
@@ -210,6 +212,7 @@ impl<'r, 'a> MainPhase<'r, 'a> {
 async fn stopping_violation(run: &RunContext<'_>) -> String {
     let violation = run.setting.violation.wait().await;
     run.live.announce_violation(violation);
+
     // Programs that the user ran from the prompt are not in the history, and may be the cause.
     if let Some(interaction) = &run.setting.interaction
         && let Some(&since) = interaction.first_exec.get()

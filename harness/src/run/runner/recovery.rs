@@ -263,6 +263,7 @@ impl<'r> Recovery<'r> {
         let clock = &run.deadline_clock;
         let bound = run.plan.phases.recovery_bound.0;
         let last_heal = self.record.faults.last_heal;
+
         // `halt` is the reason why the episodes ended early, if they did. A cluster that has
         // already failed to recover in one of them may get a shorter deadline.
         let halt = self.episodes.last().and_then(|episode| episode.halt);
@@ -303,6 +304,7 @@ impl<'r> Recovery<'r> {
         deadline: Deadline,
     ) -> Result<(), RunError> {
         let run = self.run;
+
         // The two sides signal each other. `probes_ended` tells the watch that the probes are done,
         // and `stop_probes` tells the probes that the watch has ended, as it does at the deadline.
         let probes_ended = CancellationToken::new();

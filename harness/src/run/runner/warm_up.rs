@@ -78,7 +78,8 @@ impl<'r, 'a> WarmUp<'r, 'a> {
     /// Measures the system, and adapts the plan to it. Returns the workers that took part.
     async fn adapt_pace(&mut self) -> Result<Vec<TrialWorker>, RunError> {
         let plan = &mut self.run.plan;
-        // The fastest response of the startup determines the timeout during the measurement.
+
+        // The lowest latency of the probers' latest writes determines the trial workers' timeout.
         let sessions = self.probers.sessions().iter();
         let best_latency = sessions.filter_map(|session| session.latency).min();
         let mut trial_workers = TrialWorker::all(
@@ -105,6 +106,7 @@ impl<'r, 'a> WarmUp<'r, 'a> {
     /// Starts the workers, which continue the request streams of the `trial_workers`.
     async fn start_workers(&mut self, trial_workers: Vec<TrialWorker>) -> Result<(), RunError> {
         let mut first_process = 0;
+
         // The measurement has used process ids, and may have changed the timeouts and the number of
         // workers. All later sessions, including those of the probers, must reflect that.
         if !trial_workers.is_empty() {
@@ -136,6 +138,7 @@ impl<'r, 'a> WarmUp<'r, 'a> {
         let first_unused = next_ids.max().unwrap_or(0);
 
         let stride = PlannedWorkers::of(&self.run.plan).process_stride();
+
         // The id of a process that has ended must not be reused. The first block stays usable only
         // if no session has moved beyond it, and if a process may outlive its connection. That is
         // not so with `has_sessions`, and the workers are about to open new connections.

@@ -1,4 +1,6 @@
 //! The members and the leaders of the shards, as the nodes report them.
+//!
+//! A node's status lists its *replicas*: one entry for each shard that it holds, by shard name.
 
 use crate::target::parts::Replica;
 use ordeal_nemesis::Node;
@@ -9,13 +11,14 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(super) struct Layout {
     /// The last report of each node. A node that falls silent keeps its replicas.
     replicas: BTreeMap<Node, BTreeMap<String, Replica>>,
+    /// The nodes that did not respond to their latest poll.
     silent: BTreeSet<Node>,
     /// The node whose claim to lead each shard is the newest.
     newest_claims: BTreeMap<String, Node>,
 }
 
 impl Layout {
-    /// Takes the `replicas` of `node`, or `None` if it does not respond.
+    /// Records the `replicas` that `node` reports, which are `None` if it does not respond.
     pub(super) fn update(&mut self, node: Node, replicas: Option<&BTreeMap<String, Replica>>) {
         let Some(replicas) = replicas else {
             self.silent.insert(node);
@@ -55,6 +58,7 @@ impl Layout {
         best.map(|(node, _)| node).or(newest)
     }
 
+    /// Returns true if a node that still responds claims to lead the shard `name`.
     pub(super) fn has_leader(&self, name: &str) -> bool {
         self.replicas_of(name)
             .any(|(node, replica)| replica.leads && !self.silent.contains(&node))

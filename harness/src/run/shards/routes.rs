@@ -1,4 +1,9 @@
-//! The shard of each object, and the service of each shard, as the clients' responses show them.
+//! Learns from the clients' responses which shard holds each object, and which shards serve writes.
+//!
+//! An object is a key, or a structure without one, such as a queue. Its *home* is the shard that a
+//! response last named for it. A shard is *in use* while writes go to it, whether or not they
+//! succeed. Only such a shard is expected to serve, because any other may have lost its objects to
+//! a move or a merge.
 
 use crate::time::clock::nanos;
 use ordeal_checker::history::Time;
@@ -35,6 +40,7 @@ impl Object {
     }
 }
 
+/// The latest writes to one shard.
 #[derive(Debug, Default)]
 struct Service {
     /// The time since which no write has gone to the shard.
@@ -43,12 +49,12 @@ struct Service {
     served: Time,
     /// The time at which the latest failed write was sent.
     refused: Time,
-    /// Whether the workers have searched for the shard in vain since its last write.
+    /// Whether the shard had fallen out of use when [`Routes::restart_search`] gave it another
+    /// chance. The next write to the shard clears this.
     was_missed: bool,
 }
 
-/// A shard is *in use* while writes go to it, whether or not they succeed. One that has lost its
-/// objects to a move or a merge owes no answer.
+/// The home of each object, and the latest writes to each shard.
 #[derive(Debug, Default)]
 pub(super) struct Routes {
     homes: BTreeMap<Object, String>,
@@ -58,6 +64,7 @@ pub(super) struct Routes {
     failing_nodes: BTreeSet<Node>,
     /// The time at which the latest write to any shard ended.
     latest_write: Time,
+    /// The time without a write after which a shard is no longer in use.
     unused_after: Duration,
 }
 
@@ -69,7 +76,7 @@ impl Routes {
         }
     }
 
-    /// Takes note of `completion`, and returns its shard if that is known.
+    /// Records `completion`, and returns its shard if that is known.
     pub(super) fn note(&mut self, completion: &Completion<'_>) -> Option<String> {
         if let Some(shard) = completion.shard {
             self.homes
@@ -82,9 +89,13 @@ impl Routes {
 
         if completion.is_ok {
             self.failing_nodes.remove(&completion.node);
-        } else if shard.is_none() && !self.failing_nodes.insert(completion.node) {
-            // A node that serves nothing has failed itself, which says nothing about any shard.
-            return None;
+        } else if shard.is_none() {
+            // Repeated failures through one node suggest that the node itself has failed, which
+            // shows nothing about any shard.
+            let is_first_failure = self.failing_nodes.insert(completion.node);
+            if !is_first_failure {
+                return None;
+            }
         }
 
         self.latest_write = completion.ended;
@@ -99,7 +110,8 @@ impl Routes {
                     service.refused = service.refused.max(completion.sent);
                 }
             }
-            // A dead shard may be unable to name itself.
+            // A shard that is down may be unable to name itself in a response. The failed write
+            // could thus have gone to any shard, so none may count as unused yet.
             None if !completion.is_ok => self.restart_search(completion.ended),
             None => {}
         }
@@ -131,6 +143,8 @@ impl Routes {
         reached.map(|(name, _)| name.clone()).collect()
     }
 
+    /// Returns true if `shard` had a write recently. That is measured from the latest write to any
+    /// shard, so that no shard falls out of use while all clients are idle.
     pub(super) fn is_in_use(&self, shard: &str) -> bool {
         self.services.get(shard).is_some_and(|service| {
             self.latest_write
@@ -140,10 +154,12 @@ impl Routes {
         })
     }
 
+    /// Returns the shards in use that have acknowledged no write that was sent since `time`.
     pub(super) fn unserved_since(&self, time: Time) -> Vec<String> {
         self.in_use_where(|service| service.served < time)
     }
 
+    /// Returns the shards in use that are unserved since `time`, or whose latest write has failed.
     pub(super) fn unproven_since(&self, time: Time) -> Vec<String> {
         self.in_use_where(|service| service.served < time.max(service.refused))
     }

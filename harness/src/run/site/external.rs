@@ -48,6 +48,7 @@ impl Site for ExternalSite {
 struct Attachment {
     network: Arc<ExternalNetwork>,
     processes: Arc<ExternalProcesses>,
+    /// The active faults, which must be healed before the run ends.
     leases: Arc<Leases>,
     /// The names and values that describe the cluster in reports.
     facts: Vec<Fact>,
@@ -55,6 +56,7 @@ struct Attachment {
     warnings: Arc<Mutex<Vec<String>>>,
     /// The command that heals what this process cannot.
     heal_command: String,
+    /// Keeps other runs from using the same nodes until it is dropped.
     _reservation: Reservation,
 }
 
@@ -94,6 +96,7 @@ impl Attachment {
         let checked = commands.check(&faults.classes);
         checked.map_err(RunError::Declaration)?;
 
+        // The undo log lets `ordeal heal` remove the faults of a run that was killed.
         let log = UndoLog::open(directory.path());
         let log = log.map_err(directory.error_context("create a log in", directory.path()))?;
         let prefix = key_prefix(directory.path());
@@ -103,6 +106,7 @@ impl Attachment {
             live.log("undo", format!("if this run is killed: {heal_command}"));
         }
 
+        // Each distinct warning about a fault is logged once, and kept for the report.
         let warnings = Arc::<Mutex<Vec<String>>>::default();
         let collected = warnings.clone();
         let warn: Warn = Box::new(move |message| {

@@ -1,4 +1,8 @@
-//! Deploys a cluster on this machine, in namespaces or on its loopback interface.
+//! Deploys a cluster on this machine.
+//!
+//! Normally each node gets its own network namespace. Without the privileges for that, the nodes
+//! use the loopback interface. A *relay* in the harness then carries their traffic and injects the
+//! network faults, and the run recognizes its processes by a *mark* that they inherit.
 
 use crate::finding::facts::DeniedCalls;
 use crate::output::console::print_error_line;
@@ -126,6 +130,7 @@ impl Site for LocalSite {
             clocks: clocks.clone(),
         };
 
+        // An exit because the real disk is full is not the target's failure, and aborts the run.
         let exit_relay = relay.clone();
         let on_exit = move |mut exit: UnexpectedExit| {
             mention_denials(&mut exit, exit_relay.as_deref());
@@ -173,7 +178,7 @@ impl Site for LocalSite {
 struct LocalMachines {
     processes: Arc<Processes>,
     network: Arc<dyn Network>,
-    /// The network again, if it has no namespaces.
+    /// The same object as `network`, in a run without namespaces.
     relay: Option<Arc<Relay>>,
     disks: Option<Arc<dyn Disks>>,
     clocks: Option<Arc<VdsoClocks>>,
@@ -225,8 +230,8 @@ impl Deployment for LocalMachines {
     }
 }
 
-/// Adds the denied calls to the message of `exit`. A run that ends during startup has no verdict
-/// that could name them.
+/// Adds the socket calls that the relay has refused to the message of `exit`, because they may be
+/// its cause. A run that ends during startup has no verdict that could name them.
 fn mention_denials(exit: &mut UnexpectedExit, relay: Option<&Relay>) {
     let denials = relay.map(Relay::denials).unwrap_or_default();
     if denials.is_empty() {

@@ -1,7 +1,8 @@
 //! Runs a plan on nodes that the caller provides, such as the simulated cluster of the tests.
 //!
-//! The provider replaces the target's programs. A description still supplies the roles, the
-//! timeouts, the log patterns and the names of its commands.
+//! The provider replaces the target's programs and clients. The target's description, its
+//! `target.toml`, still supplies the roles, the timeouts, the log patterns and the names of its
+//! commands.
 
 use crate::evidence::CpuTime;
 use crate::plan::Plan;
@@ -96,6 +97,7 @@ impl Site for ProvidedSite {
 
         let mut logs = Vec::new();
         for node in Node::first(plan.processes()) {
+            // This creates the node's data directory.
             setting.directory.node_data(node)?;
             setting.directory.create_protocol_events(node)?;
             logs.push(setting.directory.node_log(node));

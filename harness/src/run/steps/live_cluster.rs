@@ -1,4 +1,7 @@
-//! The running cluster, as the engine sees it.
+//! Connects the engine, which executes a scenario's steps, to the running cluster.
+//!
+//! The engine acts only through the [`Cluster`] trait, whose definition documents the methods. This
+//! implementation reads the status polls, directs the workers, and runs each fault on a thread.
 
 use super::StepRunner;
 use super::running_fault::RunningFault;
@@ -25,7 +28,7 @@ use std::time::{Duration, Instant};
 const TICK: Duration = Duration::from_millis(10);
 /// Without a history, no writes are reported. A responsive node is then credited with one answered
 /// write per this interval.
-const SELF_DRIVEN_WRITE: Duration = Duration::from_millis(50);
+const ASSUMED_WRITE_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The nodes, the workers and the faults of a run.
 pub(super) struct LiveCluster<'scope, 'env> {
@@ -38,6 +41,8 @@ pub(super) struct LiveCluster<'scope, 'env> {
     faults_changed_at: Instant,
     /// The time after which a status must have been polled to be fresh.
     fresh_from: Instant,
+    /// The responses that count as a node's successes: all operations, or only the writes that were
+    /// sent since the faults last changed.
     successes: Successes,
     /// The current step's need for the clients' responses.
     answers: Answers,
@@ -127,7 +132,9 @@ impl<'scope, 'env> LiveCluster<'scope, 'env> {
             Successes::FreshWrites if self.has_history => {
                 self.context.control.traffic.answered(node)
             }
-            Successes::FreshWrites if observed.answers => self.now_ns() / nanos(SELF_DRIVEN_WRITE),
+            Successes::FreshWrites if observed.answers => {
+                self.now_ns() / nanos(ASSUMED_WRITE_INTERVAL)
+            }
             Successes::FreshWrites => 0,
         };
         observed
@@ -163,7 +170,8 @@ impl<'scope, 'env> LiveCluster<'scope, 'env> {
             return nodes.start(node).is_ok();
         }
 
-        // The report of a fault that has only just finished may yet explain the exit.
+        // A fault that has only just ended is not in `self.finished` yet, and its report may still
+        // explain the exit. In that case, do not give up on the node yet.
         let mut unreported = self.running.iter();
         unreported.any(|fault| self.fault(fault.id()).healed.is_some())
     }
@@ -183,7 +191,8 @@ impl Cluster for LiveCluster<'_, '_> {
     fn tick(&mut self) -> bool {
         self.collect_finished();
 
-        // Under faults that last very long, the clients slow down, unless a step times them.
+        // If the faults have not changed for a long time, more requests would show nothing new. The
+        // clients then slow down, unless the current step measures the time to their responses.
         let recovery_bound = self.context.plan.phases.recovery_bound.0;
         let have_faults_lasted =
             self.faults_changed_at.elapsed() > recovery_bound.max(self.context.times.elect);

@@ -7,7 +7,8 @@ use ordeal_nemesis::internal::{FaultEffect, FaultReport, FaultRequest, Scheduled
 use std::thread::{Scope, ScopedJoinHandle};
 use std::time::{Duration, Instant};
 
-/// The longest wait for a fault to start watching for its event. It may have fired already.
+/// The longest wait until a fault is *armed*, which means that it watches for the event that
+/// triggers it. The wait needs a limit, because a fault that has already fired is no longer armed.
 const ARMING_MAX: Duration = Duration::from_millis(200);
 /// The interval at which that wait checks the fault.
 const ARMING_POLL: Duration = Duration::from_millis(1);
@@ -15,6 +16,7 @@ const ARMING_POLL: Duration = Duration::from_millis(1);
 /// A fault that runs on its own thread.
 pub(super) struct RunningFault<'scope> {
     planned: ScheduledFault,
+    /// The signal that makes the thread heal the fault.
     heal: Stop,
     thread: ScopedJoinHandle<'scope, FaultReport>,
 }
@@ -71,6 +73,7 @@ impl<'scope> RunningFault<'scope> {
             }
         }
 
+        // A fault at a protocol event remembers that it was armed, so this wait needs no limit.
         if fault.holds_event() {
             while !cluster.protocol_traps.was_armed(*id) && !self.is_finished() {
                 std::thread::sleep(ARMING_POLL);
@@ -107,6 +110,7 @@ impl<'scope> RunningFault<'scope> {
             was_needless: false,
         });
 
+        // `window_ns` is the period in which the fault was active.
         if let Some((from, to)) = report.window_ns {
             report.planned.for_ms = (to.saturating_sub(from) / 1_000_000).max(1);
         }

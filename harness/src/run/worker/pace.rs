@@ -1,4 +1,8 @@
-//! The timing of a worker's requests: random gaps, periodic bursts and optional idle periods.
+//! Decides when a worker sends its next request, which is called its *turn*.
+//!
+//! Gaps between requests are random. By default, all workers speed up together in periodic
+//! *bursts*. Some also *sprint* at the start of a burst, and others *rest* for seconds at a time.
+//! In a run with episodes, the rate instead depends on whether a step is waiting for responses.
 
 use crate::plan::{Pace, Plan, Worker};
 use crate::run::traffic::Traffic;
@@ -65,15 +69,19 @@ const IDLE_SLOWDOWN: u32 = 8;
 /// The request schedule of one worker.
 pub(crate) struct WorkerPace {
     rng: ChaCha8Rng,
+    /// The mean gap between two requests.
     mean: Duration,
+    /// The time of the next turn.
     next: Instant,
     /// The origin of the burst cycle, and the offset within the cycle at that time. The offset is
     /// the same for all workers.
     bursts: (Instant, Duration),
     /// The origin of the rest cycle, if this worker rests.
     rests: Option<Instant>,
-    /// Whether the worker discards the requests that fell due while it was blocked.
-    skips: bool,
+    /// Whether the worker only reads. A reader discards the requests that fell due while it was
+    /// blocked.
+    is_reader: bool,
+    /// Whether the worker sends almost back to back at the start of each burst.
     sprints: bool,
     /// Whether episodes set the pace, instead of periodic bursts.
     follows_episodes: bool,
@@ -97,7 +105,7 @@ impl WorkerPace {
             next: now + first_gap,
             bursts: (now, BURST_INTERVAL.mul_f64(initial_offset)),
             rests: worker.pauses_between_bursts().then_some(now),
-            skips: worker.is_reader(),
+            is_reader: worker.is_reader(),
             sprints: worker.starts_bursts_unpaced(plan),
             follows_episodes: Pace::of(plan).is_set_by_faults(),
             is_steady: plan.capabilities().needs_steady_rate,
@@ -124,6 +132,8 @@ impl WorkerPace {
         sleep_until(self.next).await;
         let gap = self.mean.mul_f64(self.rng.random_range(0.0..2.0));
         let (burst_origin, initial_offset) = self.bursts;
+
+        // A worker that rests makes up for that while it is active, and takes no part in bursts.
         let speedup = match self.rests {
             Some(_) => (ACTIVE + REST).as_secs_f64() / ACTIVE.as_secs_f64(),
             None if self.is_steady => 1.0,
@@ -143,8 +153,9 @@ impl WorkerPace {
     /// Waits for a short gap while the traffic is urgent, and for a long one otherwise.
     async fn turn_in_episode(&mut self, traffic: &Traffic) {
         let gap = self.mean.mul_f64(self.rng.random_range(0.0..2.0));
-        let is_reader = self.skips;
-        // The turn also needs the urgency to last, which halves its chance.
+        let is_reader = self.is_reader;
+        // An urgent turn is taken only if the traffic is still urgent after the gap. That roughly
+        // halves the number of turns, so the gap is halved to compensate.
         let urgent_gap = gap / 2;
         let urgent_turn = async {
             loop {
@@ -161,14 +172,14 @@ impl WorkerPace {
     }
 
     pub(super) fn is_reader(&self) -> bool {
-        self.skips
+        self.is_reader
     }
 
     /// Returns the number of requests that fell due while the worker was blocked and are to be
-    /// discarded. It is zero unless `skips` is set.
+    /// discarded. It is zero unless the worker is a reader.
     pub(super) fn missed(&self) -> usize {
         let late = Instant::now().saturating_duration_since(self.next);
-        if self.skips {
+        if self.is_reader {
             usize::try_from(late.as_nanos() / self.mean.as_nanos().max(1)).unwrap_or(0)
         } else {
             0

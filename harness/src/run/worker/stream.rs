@@ -1,4 +1,8 @@
-//! The loop of a worker, which alternates between its own requests and those that steps aim.
+//! The loop of a worker, the task that sends the workload's requests to one node.
+//!
+//! A worker sends its *own* requests at its planned rate. In between, it fulfills [`Order`]s:
+//! operations that a scenario's step has *aimed* at the worker's node. If the target has shards,
+//! the worker also *steers* most requests to the shard that the steps are waiting for.
 
 use super::{ClientSession, RunPhase, WorkerControl, WorkerPace};
 use crate::custom::OperationKinds;
@@ -11,7 +15,8 @@ use serde_json::Value;
 use std::collections::BTreeSet;
 use std::time::Instant;
 
-/// The number of a flood's writes that a worker can abandon within one ordinary timeout.
+/// The divisor of the timeout for a brief order. A step uses those to flood a node with writes,
+/// each of which the worker abandons quickly.
 const BRIEF_PER_TIMEOUT: u32 = 20;
 /// One in this many requests goes to any shard. The shards share their nodes, so all need traffic.
 const UNSTEERED_PERIOD: u32 = 4;
@@ -81,6 +86,7 @@ struct Stream<'a> {
     pace: WorkerPace,
     control: &'a WorkerControl,
     used_keys: BTreeSet<Key>,
+    /// The number of the worker's own requests so far.
     own_turns: u32,
 }
 
@@ -113,7 +119,9 @@ impl Stream<'_> {
     async fn perform(&mut self, order: Option<&Order>) -> Result<Attempt, ClientError> {
         self.requests.focus(&self.control.traffic.workloads());
         let request = match order.map(|order| &order.read) {
+            // An ordered read does not come from the generator, which thus learns nothing of it.
             Some(Some(read)) => return Ok(self.send(read, false).await?.0),
+            // An order without a read asks for a write.
             Some(None) => self.steered(next_write),
             None if self.own_turns.is_multiple_of(UNSTEERED_PERIOD) => self.requests.next_request(),
             None => self.steered(|requests, _| requests.next_request()),
@@ -123,14 +131,16 @@ impl Stream<'_> {
         let is_brief = order.is_some_and(|order| order.is_brief);
         let (attempt, outcome) = self.send(&request, is_brief).await?;
         self.requests.learn(&request, &outcome);
+
+        // A reader discards the requests that fell due while it waited for this response.
         for _ in 0..self.pace.missed() {
             self.requests.next_request();
         }
         Ok(attempt)
     }
 
-    /// Calls `draw` until its request may go to a shard that steps wait for. To the generator, each
-    /// of the others is a request that had no effect.
+    /// Calls `draw` until it returns a request that may go to a shard that steps wait for. The
+    /// skipped requests are reported to the generator as failed, so that it assumes no effect.
     fn steered(&mut self, draw: fn(&mut dyn Generator, &OperationKinds) -> Request) -> Request {
         let context = &self.session.context;
         for _ in 0..PASSED_MAX {
@@ -152,7 +162,7 @@ impl Stream<'_> {
     ) -> Result<(Attempt, Outcome<Value>), ClientError> {
         let session = &mut self.session;
         let mut deadline = session.context.deadline(request);
-        // The element that an abandoned removal takes would count as lost.
+        // Never abandon a removal such as a dequeue: the element that it takes would count as lost.
         if is_brief && !request.takes_one() {
             deadline /= BRIEF_PER_TIMEOUT;
         }
@@ -163,7 +173,8 @@ impl Stream<'_> {
             RunPhase::WarmUp
         };
         self.used_keys.extend(request.keys());
-        // A write that stays pending is as worth reading as one that has ended.
+        // Note the keys before sending, so that a step can read them even while the write is
+        // pending.
         if session.context.kinds.kind(request.f, &request.value) == Kind::Write {
             self.control.aimed.note_write(request, false);
         }
@@ -187,6 +198,8 @@ impl Stream<'_> {
             self.control.aimed.note_write(request, is_ok);
         }
 
+        // A failure long before the timeout, on a connection that was already open, suggests that
+        // the connection was dead and the request never arrived.
         let has_disconnected = was_connected && session.client.is_none();
         let is_early = start.elapsed() < deadline / 2;
         let attempt = match outcome {

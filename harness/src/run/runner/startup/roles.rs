@@ -51,6 +51,7 @@ impl<'r> RoleStarter<'r> {
         let mut predecessors = BTreeSet::new();
         for role in &topology.roles {
             let mut members = topology.members(Some(&role.name));
+
             // A role's name can also be that of a group, which includes nodes of other roles.
             members.retain(|node| topology.role_of(*node) == role);
             let lifecycle = run.deployed.nodes.lifecycle(members[0]);
@@ -118,6 +119,7 @@ impl<'r> RoleStarter<'r> {
     /// Returns true if another role or a later step depends on the nodes of `role` being ready.
     fn must_become_ready(&self, role: &Role) -> bool {
         let tasks = &self.run.deployed.nodes.tasks;
+
         // Bootstrap commands are numbered from 0, so a target that has any has that one.
         let steps = [
             Task::Ready,

@@ -34,6 +34,7 @@ pub(super) async fn use_each_workload(run: &RunContext<'_>) {
     let _ = tokio::time::timeout(time_max, run_rounds(run)).await;
 
     let traffic = &run.control.traffic;
+
     // Return the clients to all workloads and to their normal rate.
     traffic.focus(Vec::new(), false);
     traffic.set_awaited(false);
