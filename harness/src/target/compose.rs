@@ -4,6 +4,10 @@
 //!   compose.yaml ─▶ YAML ─▶ variables ─▶ keys ─▶ relations ─▶ groups ─▶ clients ─▶ [roles]
 //!                                         └▶ each key that is not read is reported as ignored
 //! ```
+//!
+//! A role describes the nodes that run one service. A group is a set of services that replicate
+//! each other. Test commands are the programs that an image for Antithesis has in place of a
+//! client.
 
 mod clients;
 mod groups;
@@ -40,7 +44,7 @@ const FILE_BYTES_MAX: u64 = 4 << 20;
 /// The number of characters of a value that a message quotes.
 const QUOTE_MAX: usize = 80;
 
-/// A service to which clients connect, together with the others of its group.
+/// The value of `--serves SERVICE[:PORT]`: clients connect to that service and to its replicas.
 #[derive(Clone, Debug)]
 pub(crate) struct Serves {
     service: String,
@@ -145,6 +149,8 @@ fn convert(
         .extend(unset.map(|name| format!("${name} is not set, so it is empty")));
 
     inspect_images(&mut services, inspect, &mut import);
+    // A known client port means that the user chose a built-in client, which replaces test
+    // commands.
     import.has_test_commands &= request.client_port.is_none();
 
     relations::classify(&mut services, &chosen, &mut import);
@@ -166,6 +172,7 @@ fn read_project<'a>(
 ) -> Result<Project<'a>, String> {
     const NAME: &str = "COMPOSE_PROJECT_NAME";
     let mut variables = Variables::of_project(directory)?;
+    // Removes a top-level key, and replaces the variables in its value.
     let mut take = |key: &str, variables: &mut Variables| {
         let mut value = top.remove(key).unwrap_or_default();
         variables
@@ -173,7 +180,8 @@ fn read_project<'a>(
             .map(|()| Some(value))
     };
 
-    // The first name that is set applies. It keeps only the characters that Compose allows.
+    // The project's name comes from the variable, the key `name` or the directory, in that order.
+    // It keeps only the characters that Compose allows.
     let declared = text("name", take("name", &mut variables)?)?;
     let canonical = directory.canonicalize().unwrap_or_default();
     let default = canonical.file_name().map(|name| name.display().to_string());
@@ -235,6 +243,7 @@ fn read_services(all: Option<Value>, project: &mut Project<'_>) -> Result<Vec<Se
         .map(|(name, count, rest)| keys::service(name, count, rest, project));
     let mut services = services.collect::<Result<Vec<Service>, String>>()?;
 
+    // An entry of `links` gives the linked service another host name.
     let links = Vec::from_iter(services.iter().flat_map(|service| service.links.clone()));
     for service in &mut services {
         let aliases = links.iter().filter(|(other, _)| *other == service.name);
@@ -284,6 +293,7 @@ fn inspect_images(services: &mut [Service], inspect: Inspect<'_>, import: &mut I
             }
         }
 
+        // Test commands may also be mounted, instead of being part of the image.
         let mut targets = service
             .attachments
             .iter()
@@ -316,11 +326,12 @@ fn quote(value: impl Into<Value>) -> String {
     excerpt(&value.into().to_string(), QUOTE_MAX).into_owned()
 }
 
-/// Returns the template that expands to `text`.
+/// Escapes the braces in `text`, which a `target.toml` would read as placeholders.
 fn literal(text: &str) -> String {
     text.replace('{', "{{").replace('}', "}}")
 }
 
+/// Reads a text file that is smaller than [`FILE_BYTES_MAX`].
 fn read(path: &Path) -> Result<String, String> {
     let mut text = String::new();
     let read =

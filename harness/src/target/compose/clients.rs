@@ -1,4 +1,8 @@
 //! Selects the services and ports to which clients connect, or asks the user.
+//!
+//! A group is a set of services that replicate each other. A compose file does not state which
+//! group serves clients, so this module guesses from ports, names and dependencies. If the evidence
+//! is ambiguous, it returns an error that lists the possible `--serves` flags.
 
 use super::groups::Group;
 use super::ports::{Candidate, Ports};
@@ -28,6 +32,7 @@ pub(super) fn select<'a>(
     request: &Request<'_>,
     import: &mut Import,
 ) -> Result<Entrances<'a>, String> {
+    // Only servers are candidates. If there is none, every service but a job is.
     let long_running = Vec::from_iter(groups.iter().filter(|group| group.kind() != Kind::Job));
     let mut servers = long_running.clone();
     if servers.iter().any(|group| group.kind() == Kind::Server) {
@@ -42,7 +47,8 @@ pub(super) fn select<'a>(
     }
     if chosen.is_empty() {
         let group = if import.has_test_commands {
-            // Test commands find the servers themselves, so the largest group suffices.
+            // Antithesis test commands find the servers themselves, so the largest group suffices.
+            // `max_by_key` returns the last maximum, so reversing selects the first.
             servers
                 .iter()
                 .rev()
@@ -60,19 +66,24 @@ pub(super) fn select<'a>(
     for (group, service, requested_port) in chosen {
         let ports = Ports::of(group, service, all);
         let names = group.services.iter().map(|service| &*service.name);
-        let number = match requested_port.or_else(|| ports.for_clients(request.client_port)) {
-            Some(number) if requested_port.is_some() || !import.has_test_commands => number,
-            _ if import.has_test_commands || ports.candidates().is_empty() => {
-                if !import.has_test_commands {
-                    let members = group.members();
-                    let note =
-                        format!("clients connect to {members}, whose port is unknown; set `port`");
-                    import.notes.push(note);
+        let number = if import.has_test_commands {
+            // Test commands know the ports themselves, so none is guessed.
+            requested_port
+        } else {
+            requested_port.or_else(|| ports.for_clients(request.client_port))
+        };
+        let Some(number) = number else {
+            if !import.has_test_commands {
+                if !ports.candidates().is_empty() {
+                    return Err(question("which port clients connect to", &[group], all));
                 }
-                entrances.extend(names.map(|name| (name, None)));
-                continue;
+                let members = group.members();
+                let note =
+                    format!("clients connect to {members}, whose port is unknown; set `port`");
+                import.notes.push(note);
             }
-            _ => return Err(question("which port clients connect to", &[group], all)),
+            entrances.extend(names.map(|name| (name, None)));
+            continue;
         };
         entrances.extend(names.zip(ports.corresponding(number).into_iter().map(Some)));
         import.notes.extend(notes(group, &ports, number));
@@ -111,6 +122,7 @@ fn front<'a, 'b>(
     all: &[Service],
     standard: Option<u16>,
 ) -> Option<&'b Group<'a>> {
+    // If some groups have the port of the client's protocol, consider only those.
     let has_standard_port = |group: &&&Group<'_>| {
         let is_standard = |candidate: &Candidate| Some(candidate.port.number) == standard;
         Ports::of(group, None, all)
@@ -128,7 +140,8 @@ fn front<'a, 'b>(
         return Some(only);
     }
 
-    // Keep the groups whose ports are most exposed, unless another group is in front of them.
+    // Keep the groups whose ports are most exposed (a published port ranks above one that is only
+    // declared), unless they are the back end of another group.
     let exposure = |group: &Group<'_>| {
         let ports = group.services.iter().flat_map(|service| &service.ports);
         ports.map(|port| port.exposure).max()
@@ -142,7 +155,8 @@ fn front<'a, 'b>(
             .flat_map(|a| b.services.iter().map(move |b| (a, b)));
         !std::ptr::eq(a, b) && pairs.any(|(a, b)| a.uses(b))
     };
-    // A single service without a port may be an application, which is itself a client.
+    // Being used does not make a group a back end if the user is a single, less exposed service:
+    // that may be an application, which is itself a client.
     let is_back_end = |group: &Group<'_>| {
         servers
             .iter()
@@ -163,17 +177,21 @@ fn front<'a, 'b>(
     let is_clear = if is_follower(representative) {
         false
     } else if front.size() > 1 {
+        // A cluster wins if each equally exposed group is its back end: one that it uses, that is
+        // no larger, and that has another image.
         let is_lesser = |group: &Group<'_>| {
             group.size() <= front.size() && group.services[0].origin != representative.origin
         };
         others.all(|group| !is_most_exposed(group) || is_lesser(group) && uses(front, group))
     } else {
+        // A single service wins only if it alone is published on a fixed port of the host.
         best_exposure == Some(Exposure::Fixed)
             && !others.any(|group| is_most_exposed(group) || is_rival(group, representative, all))
     };
     is_clear.then_some(front)
 }
 
+/// Returns true if the name or the image of `service` has one of the words in [`FOLLOWERS`].
 fn is_follower(service: &Service) -> bool {
     has_word(&service.name, FOLLOWERS) || has_word(&service.image, FOLLOWERS)
 }
@@ -196,10 +214,13 @@ fn is_rival(group: &Group<'_>, front: &Service, all: &[Service]) -> bool {
         return true;
     }
 
+    // A group that uses `front` competes only if it runs the same image, and not as a follower.
     if members().any(|member| member.uses(front)) {
         return members().any(|member| member.origin == front.origin && !is_follower(member));
     }
 
+    // A cluster competes if `front` does not use it, or if `front` could be just a client of one of
+    // its declared ports.
     let behind = reachable(front, all, Service::uses);
     let is_behind = members().any(|member| behind.contains(&member.name));
     let is_used_at_port = members().any(|member| front.uses(member) && !member.ports.is_empty());
@@ -216,13 +237,14 @@ fn describe(group: &Group<'_>, ports: &Ports, number: u16) -> String {
     Vec::from_iter(each.map(|(service, port)| format!("{}:{port}", service.name))).join(", ")
 }
 
-/// Returns the notes about the choice of the port `number`.
+/// Returns the notes that report the choice of the port `number`, and the alternatives to it.
 fn notes(group: &Group<'_>, ports: &Ports, number: u16) -> Vec<String> {
     let mut notes = vec![format!(
         "clients connect to {}",
         describe(group, ports, number)
     )];
     let name = &group.services[ports.reference].name;
+    // A port that only a setting names is listed as an alternative only if all ports are like that.
     let is_minor = |candidate: &Candidate| candidate.port.exposure == Exposure::Setting;
     let has_major = !ports.candidates().iter().all(is_minor);
     for candidate in ports.candidates() {

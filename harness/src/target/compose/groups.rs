@@ -56,6 +56,7 @@ pub(super) fn form<'a>(services: &'a [Service], import: &mut Import) -> Vec<Grou
                 && service.kind == Kind::Server
                 && other.origin == service.origin
         };
+        // The service joins the first group of its image from whose members it does not differ.
         let mut matching_group = None;
         let mut last_difference = None;
         for group in groups
@@ -92,7 +93,7 @@ pub(super) fn form<'a>(services: &'a [Service], import: &mut Import) -> Vec<Grou
 
 /// Returns the difference that gives two services of one image different roles, if there is one.
 fn difference(a: &Service, b: &Service, all: &[Service]) -> Option<String> {
-    // As in `db1` and `db2`.
+    // The names differ only in a counter, as `db1` and `db2` do.
     let share_name_stem = stem(&a.name) == stem(&b.name);
     // A replica's script may wait for a peer or join it, and run the image's default command.
     let only_waits_or_joins = |replica: &Service, other: &Service| {
@@ -111,6 +112,7 @@ fn difference(a: &Service, b: &Service, all: &[Service]) -> Option<String> {
         return Some(format!("the setting {name}"));
     }
 
+    // Replicas depend on the same servers of other images.
     let needed_images = |service: &Service| {
         let needed = all
             .iter()
@@ -126,6 +128,7 @@ fn difference(a: &Service, b: &Service, all: &[Service]) -> Option<String> {
         return Some("their dependencies".to_owned());
     }
 
+    // Services that refer to disjoint sets of peers belong to two clusters.
     let peer_sets = linked_peers(a, all).zip(linked_peers(b, all));
     let have_disjoint_peers = peer_sets.is_some_and(|(a, b)| a.is_disjoint(&b));
     have_disjoint_peers.then(|| "the peers that they name".to_owned())
@@ -163,29 +166,51 @@ fn linked_peers(service: &Service, all: &[Service]) -> Option<BTreeSet<String>> 
     linked_peers.iter().any(is_replica).then_some(linked_peers)
 }
 
+/// Returns true if `host` is a name or an address of one of the services.
+fn is_known_host(host: &str, all: &[Service]) -> bool {
+    all.iter().any(|service| service.has_host(host))
+}
+
+/// Returns the words of a setting's `value`, without host names, which differ between replicas.
+/// A host name such as `primary` may also be a role, so it is kept, unless the setting
+/// `is_identity`, which means that it identifies a node.
+fn words_without_hosts(value: &str, is_identity: bool, all: &[Service]) -> BTreeSet<String> {
+    let parts = value.split(|c: char| !c.is_ascii_alphanumeric() && !"-_".contains(c));
+    let kept =
+        parts.filter(|part| !is_known_host(part, all) || !is_identity && is_among(part, ROLES));
+    BTreeSet::from_iter(kept.flat_map(words))
+}
+
 /// Returns true if the setting `name` gives the two services different roles, as `MODE=primary`,
 /// `--shard=2` or a `--replicaof db1` on one side does, but not `NODE_ID=2`. `share_name_stem`
 /// says that their names differ only in a counter.
 fn defines_role(name: &str, pair: [&Service; 2], share_name_stem: bool, all: &[Service]) -> bool {
     let values = pair.map(|service| service.settings.values.get(name));
-    let is_host = |host: &str| all.iter().any(|service| service.has_host(host));
-    // A line of a configuration file may be an element of a list of peers.
+    let is_host = |host: &str| is_known_host(host, all);
+
+    // Some settings never select a role. One that is named like a host is probably an element of
+    // a list of peers in a configuration file.
     let is_peer = || is_host(name) && !is_among(name, ROLES);
     if values[0] == values[1] || has_word(name, JOINING) || has_word(name, PER_REPLICA) || is_peer()
     {
         return false;
     }
+
+    // A setting such as `MODE` selects a role, unless its value only says how the node joins.
     let texts = values.map(|value| value.map_or("", String::as_str));
     if ends_with_word(name, SELECTORS) {
         let is_joining = texts.iter().any(|text| has_word(text, JOINING));
         return !is_joining && !words(texts[0]).eq(words(texts[1]));
     }
+
+    // A setting such as `--shard` puts the services into different sets of nodes.
     let names_other = |index: usize| {
         addresses(texts[index])
             .any(|address| is_host(address.host) && !pair[index].has_host(address.host))
     };
     let is_set_in_both = !values.contains(&None);
     let names_peer = names_other(0) || names_other(1);
+    // For each of the two values: whether several nodes of this image have it.
     let is_value_shared = values.map(|value| {
         let similar = all
             .iter()
@@ -193,21 +218,21 @@ fn defines_role(name: &str, pair: [&Service; 2], share_name_stem: bool, all: &[S
         let holders = similar.filter(|service| service.settings.values.get(name) == value);
         holders.map(|service| service.count).sum::<u32>() > 1
     });
-    // A value that no two services share may identify a node instead, but never a shard's.
+    // A value that no two nodes share may identify a node instead of a set, except for a shard.
     let is_set_name = is_value_shared.contains(&true) || has_word(name, "shard");
     if names_set(name) && is_set_in_both && !names_peer && is_set_name {
         return true;
     }
+
+    // Values that differ only in numbers and host names belong to replicas.
     let is_identity = has_word(name, IDENTITIES);
-    let [words_a, words_b] = texts.map(|text| {
-        let parts = text.split(|c: char| !c.is_ascii_alphanumeric() && !"-_".contains(c));
-        let kept = parts.filter(|part| !is_host(part) || !is_identity && is_among(part, ROLES));
-        BTreeSet::from_iter(kept.flat_map(words))
-    });
+    let [words_a, words_b] = texts.map(|text| words_without_hosts(text, is_identity, all));
     if is_set_in_both && words_a == words_b {
         return false;
     }
-    // The leading space admits the empty text of a bare flag or an absent setting.
+
+    // A word for a role decides, as in `--master=true`, `--replicaof db1` or the value `standby`.
+    // The leading space below admits the empty text of a bare flag or an absent setting.
     let is_switch = |text: &&str| is_among(&text.to_lowercase(), " true false yes no on off 0 1");
     let switches_role = texts.iter().all(is_switch) && ends_with_word(name, ROLES);
     let follows_peer = names_peer && !is_set_in_both && has_word(name, ROLES);
@@ -216,6 +241,8 @@ fn defines_role(name: &str, pair: [&Service; 2], share_name_stem: bool, all: &[S
     if switches_role || follows_peer || names_role {
         return true;
     }
+
+    // Any other difference counts, unless the setting only names a peer or identifies the node.
     let has_host_and_port = |index: usize| {
         addresses(texts[index]).any(|address| address.port.is_some() && is_host(address.host))
     };

@@ -15,7 +15,7 @@ const CONFIGURATIONS_MAX: usize = 16;
 /// The limit on the names and addresses of a service.
 const HOSTS_MAX: usize = 100;
 
-/// The surroundings of a compose file, and the result so far.
+/// The context in which services are read, and the result of the conversion so far.
 pub(super) struct Project<'a> {
     pub(super) name: String,
     pub(super) directory: &'a Path,
@@ -27,12 +27,14 @@ pub(super) struct Project<'a> {
 
 /// The keys of a service that have not been read yet.
 struct Keys<'a, 'b> {
+    /// The service's path in the file, such as `services.db`, with which messages start.
     prefix: String,
     rest: Map<String, Value>,
     project: &'a mut Project<'b>,
 }
 
-/// Removes the keys that say how many containers the service `name` has, and returns that number.
+/// Removes the keys that set the number of containers of the service `name`, and returns that
+/// number. It is 0 if the service has `profiles`, and none of them is active.
 pub(super) fn count(name: &str, keys: &mut Options, project: &Project<'_>) -> Result<u32, String> {
     let key = format!("services.{name}");
     let profiles = texts(&format!("{key}.profiles"), keys.remove("profiles"))?;
@@ -70,6 +72,7 @@ pub(super) fn service(
     }
 
     let build = keys.rest.get("build").cloned();
+    // `docker compose build` gives this name to the image of a service that has no `image`.
     let built = format!("{}{}-{name}", image::LOCAL, keys.project.name);
     let Some(image) = keys.text("image")?.or(build.is_some().then_some(built)) else {
         return Err(format!("{}: there is no `image`; add one", keys.prefix));
@@ -97,6 +100,7 @@ pub(super) fn service(
         ..Service::default()
     };
 
+    // A link, `SERVICE[:ALIAS]`, also makes the service depend on the linked one.
     let (key, links) = keys.take("links");
     for link in texts(&key, links)? {
         let (other, alias) = link.split_once(':').unwrap_or((&link, &link));
@@ -158,7 +162,8 @@ impl Keys<'_, '_> {
         each.collect()
     }
 
-    /// Returns the restart policy, if the service has one.
+    /// Returns the restart policy, from `deploy.restart_policy` or else from `restart`. It serves
+    /// only to guess whether the service is a job that ends.
     fn restart(&mut self) -> Result<Option<String>, String> {
         let (key, deploy) = self.take("deploy");
         let deploy = mapping(&key, deploy)?;
@@ -173,13 +178,15 @@ impl Keys<'_, '_> {
         });
         let own = self.rest.get("restart").and_then(Value::as_str);
         let policy = policy.or(own).map(str::to_owned);
-        // Any other policy is reported as ignored, because only ordeal restarts nodes.
+        // Only ordeal restarts nodes, so `no` is the only policy that holds. Any other stays among
+        // the unread keys, and is thus reported as ignored.
         if own == Some("no") {
             self.rest.remove("restart");
         }
         Ok(policy)
     }
 
+    /// Removes the key `name`, which is a command line or a list, and returns its words.
     fn command(&mut self, name: &str) -> Result<Option<Vec<String>>, String> {
         match self.take(name) {
             (_, None | Some(Value::Null)) => Ok(None),
@@ -199,6 +206,7 @@ impl Keys<'_, '_> {
         }
     }
 
+    /// Returns the stop signal, without `SIG`. One that a role cannot have is left unread.
     fn stop_signal(&mut self) -> Option<String> {
         let name = self
             .rest
@@ -221,7 +229,7 @@ impl Keys<'_, '_> {
             let aliases = texts(&key, options.remove("aliases"))?;
             addresses.extend(text(&key, options.remove("ipv4_address"))?);
             self.project.import.ignore_rest(&key, &options);
-            // Every node can reach every other, whatever its networks are.
+            // Every node can reach every other, so a network without aliases has no effect.
             if aliases.is_empty() {
                 self.project.import.ignored.push(key);
             }
@@ -236,6 +244,7 @@ impl Keys<'_, '_> {
         Ok((names, addresses))
     }
 
+    /// Returns the variables of `env_file` and `environment`.
     fn environment(&mut self) -> Result<BTreeMap<String, String>, String> {
         let (key, files) = self.take("env_file");
         let mut env = BTreeMap::new();
@@ -283,6 +292,7 @@ impl Keys<'_, '_> {
         };
         for (name, value) in entries {
             let value = text(&format!("{key}.{name}"), Some(value))?;
+            // A name without a value takes the project's variable, and is unset if there is none.
             match value.or_else(|| self.project.variables.get(&name)) {
                 Some(value) => env.insert(name, value),
                 None => env.remove(&name),
@@ -291,6 +301,8 @@ impl Keys<'_, '_> {
         Ok(env)
     }
 
+    /// Returns the health check in Docker's list form, which starts with `CMD`, `CMD-SHELL` or
+    /// `NONE`. The list is empty if the service has no check of its own.
     fn health_test(&mut self) -> Result<Vec<String>, String> {
         let (key, options) = self.take("healthcheck");
         let mut options = mapping(&key, options)?;
@@ -368,6 +380,7 @@ impl Keys<'_, '_> {
         Ok(ports)
     }
 
+    /// Returns everything that the service mounts: `tmpfs`, `volumes`, `configs` and `secrets`.
     fn attachments(&mut self) -> Result<Vec<Attachment>, String> {
         let (key, paths) = self.take("tmpfs");
         let mut all = Vec::from_iter(
@@ -382,6 +395,8 @@ impl Keys<'_, '_> {
             } = &mut *self.project;
             all.extend(Attachment::read(&key, entry, directory, import)?);
         }
+        // `index` selects the definitions in `Project::files`, and relative targets start at
+        // `base`.
         for (index, name, base) in [(0, "configs", "/"), (1, "secrets", "/run/secrets")] {
             let (key, entries) = self.take(name);
             let project = &mut *self.project;
@@ -397,4 +412,5 @@ impl Keys<'_, '_> {
     }
 }
 
+/// The entries of a YAML mapping.
 type Options = Map<String, Value>;

@@ -1,4 +1,8 @@
 //! Collects the ports of a group with the evidence for each, and selects the one for clients.
+//!
+//! A group is a set of services that replicate each other. A setting is a flag, a variable or a
+//! line of a configuration file. A port's [`Exposure`] ranks how it was declared: publishing it is
+//! the strongest sign that clients use it, and a mention in a setting the weakest.
 
 use super::groups::Group;
 use super::service::{Exposure, Kind, Port, Service};
@@ -17,13 +21,15 @@ const PORTS_MAX: usize = 16;
 /// A port of a service.
 pub(super) struct Candidate {
     pub(super) port: Port,
-    /// The settings of the service that name it, each with the scheme of its address.
+    /// The settings of the service that name the port, each as `NAME SCHEME`, such as `client-url
+    /// http`.
     labels: Vec<String>,
     /// Whether the service tells clients to reach it at the address of the Docker host.
     pub(super) is_loopback: bool,
     /// Whether a health check or another service uses it.
     is_used: bool,
-    /// Whether such a use is not through HTTP, which may be only a status page.
+    /// Whether one of those uses has another protocol than HTTP. That is stronger evidence, because
+    /// an HTTP port may serve only a status page.
     is_used_natively: bool,
 }
 
@@ -64,7 +70,7 @@ impl Candidate {
     }
 }
 
-/// Returns the ports of `service`, which is in `group`, the best declared ones first.
+/// Returns the ports of `service`, which is in `group`, in descending order of exposure.
 fn candidates(service: &Service, group: &Group<'_>, all: &[Service]) -> Vec<Candidate> {
     let is_own_host = |host: &str| {
         // The leading space matches the empty host of `:8080`.
@@ -132,12 +138,15 @@ fn uses(service: &Service, group: &Group<'_>, all: &[Service]) -> BTreeSet<(u16,
     let parts = Vec::from_iter(parts.filter(|part| !part.is_empty()));
     let is_native = !has_word(&check, "http https curl wget");
     let mut uses = BTreeSet::new();
+    // In a health check, a port follows a host name or a flag such as `-p`.
     for pair in parts.windows(2) {
         let is_host = is_among(pair[0], LOOPBACK) || service.has_host(pair[0]);
         if is_host || is_among(pair[0], "-p -P --port 0.0.0.0 HOSTNAME") {
             uses.extend(pair[1].parse().ok().map(|port| (port, is_native)));
         }
     }
+    // Jobs and clients name the port in their settings. Other servers are left out, because they
+    // may use a port for peers.
     let users = all.iter().filter(|other| !group.contains(&other.name));
     for user in users.filter(|user| user.kind != Kind::Server) {
         let is_native = |address: &Address<'_>| {
@@ -158,7 +167,8 @@ fn uses(service: &Service, group: &Group<'_>, all: &[Service]) -> BTreeSet<(u16,
 /// The ports of each service of a group.
 pub(super) struct Ports {
     members: Vec<Vec<Candidate>>,
-    /// The index of the service whose ports stand for those of the group.
+    /// The index of the reference service. The port for clients is selected among its ports, and
+    /// then mapped to the other services.
     pub(super) reference: usize,
 }
 
@@ -205,6 +215,7 @@ impl Ports {
         };
         let own_list = equally_exposed(self.candidates());
 
+        // The position is used only if both services list equally many ports of this exposure.
         let of_member = |member: &Vec<Candidate>| {
             let is_labeled =
                 |candidate: &&Candidate| !own.labels.is_empty() && candidate.labels == own.labels;
@@ -252,6 +263,8 @@ impl Ports {
             return usual;
         }
 
+        // Otherwise, select the only favored port, or else the most exposed one. If the file
+        // declares ports, a favored port counts only if it is among the most exposed.
         let best = usable.first()?.port;
         let most_exposed = Vec::from_iter(
             usable
@@ -264,9 +277,10 @@ impl Ports {
 
         let is_chosen = match (&favored[..], &most_exposed[..]) {
             ([only], _) => return Some(only.port.number),
+            // Several ports are favored, or the favored ones are not the most exposed.
             _ if has_favorite => false,
             (_, [only]) if best.exposure == Exposure::Setting => only.is_used,
-            // One member may publish only its status page.
+            // The reference may publish only its status page, so the others must agree.
             (_, [only]) => self.is_common(only, usable.len()),
             // An author who numbers each member's ports gives the one for clients first, and the
             // lower number. The defaults of a program follow no such convention.

@@ -1,4 +1,8 @@
 //! Finds out how services refer to each other, and which of them are jobs or clients.
+//!
+//! A job is a service whose command ends, such as one that initializes the cluster. A compose file
+//! rarely marks jobs or clients, so the rules guess from names, commands, ports and dependencies.
+//! The constants are lists of words, separated by spaces.
 
 use super::Import;
 use super::service::{Condition, Kind, Service};
@@ -22,6 +26,7 @@ const VIEWERS: &str = "ui webui gui console dashboard exporter monitor monitorin
 /// If the dependencies are circular.
 pub(super) fn link(services: &mut [Service]) -> Result<(), String> {
     for index in 0..services.len() {
+        // Compare a service that has a startup script by the server command in that script.
         if let Some(command) = wrapped_command(&services[index], services) {
             services[index].settings.programs.clear();
             services[index].settings.add_script(&command);
@@ -107,6 +112,7 @@ fn others<'a>(service: &'a Service, all: &'a [Service]) -> impl Iterator<Item = 
     all.iter().filter(|other| other.name != service.name)
 }
 
+/// Returns true if `service` has several containers, or a replica such as `db2` for `db1`.
 fn is_replicated(service: &Service, all: &[Service]) -> bool {
     let is_replica =
         |other: &Service| service.is_like(other) && stem(&other.name) == stem(&service.name);
@@ -118,6 +124,7 @@ fn is_needed(service: &Service, all: &[Service]) -> bool {
     others(service, all).any(|other| other.uses(service) && !has_word(&other.name, JOBS))
 }
 
+/// Returns true if the name of `service` or of its image suggests a dashboard or a monitor.
 fn is_viewer(service: &Service) -> bool {
     let image = service.image.rsplit('/').next().unwrap_or_default();
     let image = image.split([':', '@']).next().unwrap_or_default();
@@ -130,8 +137,10 @@ fn is_idle(service: &Service) -> bool {
     last_program.is_some_and(|program| has_word(program, "sleep tail"))
 }
 
-/// Returns the kind of a service that keeps running.
+/// Returns the kind that `service` has if it keeps running: a client if it only observes the system
+/// or sends requests to it, and otherwise a server.
 fn lasting_kind(service: &Service, all: &[Service]) -> Kind {
+    // Antithesis test commands mark a client, unless every service has them.
     let has_tests =
         service.has_test_commands && others(service, all).any(|other| !other.has_test_commands);
     let is_unused = !others(service, all).any(|other| other.uses(service));
@@ -157,6 +166,7 @@ fn kind(service: &Service, all: &[Service]) -> (Kind, Option<&'static str>) {
     let is_awaited =
         |condition| others().any(|other| other.dependencies.get(&service.name) == Some(&condition));
 
+    // Each of these facts rules out a job, unless another service waits for its completion.
     let always_restarts = matches!(
         service.restart.as_deref(),
         Some("always" | "unless-stopped")
@@ -167,9 +177,12 @@ fn kind(service: &Service, all: &[Service]) -> (Kind, Option<&'static str>) {
         || service.has_test_commands
         || !service.ports.is_empty();
 
+    // A name such as `init` suggests a job, unless every service has such a name.
     let has_job_name =
         has_word(&service.name, JOBS) && others().any(|other| !has_word(&other.name, JOBS));
+    // A twin runs the same program without a job's name, so both are probably servers.
     let has_twin = others().any(|other| service.is_like(other) && !has_word(&other.name, JOBS));
+    // A leaf uses other services, but none needs it.
     let is_leaf = !is_needed(service, all) && others().any(|other| service.uses(other));
     let may_be_job = has_job_name || is_leaf && !has_twin && !is_replicated(service, all);
     let is_likely_job = if has_job_name {
@@ -214,6 +227,7 @@ fn seems_to_end(service: &Service, all: &[Service]) -> bool {
         command.len() <= 2 && command.first().is_some_and(|word| word == "while")
     };
     let mut non_jobs = others(service, all).filter(|other| !has_word(&other.name, JOBS));
+    // A restart policy that no server shares, such as `on-failure`, is typical of a job.
     let has_own_restart_policy =
         service.restart.is_some() && non_jobs.all(|other| other.restart != service.restart);
     let mut last_words = service.settings.last_command.iter();
@@ -227,6 +241,7 @@ fn seems_to_end(service: &Service, all: &[Service]) -> bool {
         || service.settings.programs.iter().any(is_loop)
         || !service.health_command().is_empty()
         || service.attachments.iter().any(Attachment::is_storage);
+    // The image's default command may be a server, unless the image exposes no port.
     let exposes_nothing = service.image_ports.as_ref().is_some_and(BTreeSet::is_empty);
     let follows_another = !service.dependencies.is_empty();
     !is_daemon && follows_another && (!program.is_empty() || exposes_nothing)

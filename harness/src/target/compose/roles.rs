@@ -1,4 +1,7 @@
 //! Writes a role for each service.
+//!
+//! A role is a `[roles.NAME]` table of a `target.toml`, which describes the nodes that run one
+//! program. Its strings are templates, in which ordeal replaces placeholders such as `{ip}`.
 
 use super::clients::Entrances;
 use super::groups::Group;
@@ -21,7 +24,8 @@ struct Writer<'a> {
     addresses: BTreeMap<&'a str, (String, String)>,
 }
 
-/// Returns a name like `wanted` that is valid for a role and is not yet `taken`.
+/// Returns a name like `wanted` that is valid for a role and is not yet `taken`, and adds it to
+/// `taken`. `suffix` is added to a name that is invalid, reserved or in use.
 fn claim_name(wanted: &str, suffix: &str, taken: &mut BTreeSet<String>) -> String {
     let name = wanted.to_lowercase();
     let mut name = name.replace(|c: char| !c.is_ascii_alphanumeric(), "-");
@@ -58,6 +62,8 @@ pub(super) fn write(
         for service in &group.services {
             let storage = &storage[&*service.name];
             let is_job = service.kind == Kind::Job;
+            // Clients connect to the services in `entrances`. If they need a port that is unknown,
+            // 0 is written, which the user must replace.
             let entrance = entrances.get(&*service.name);
             let port = match entrance.filter(|port| port.is_some() || !import.has_test_commands) {
                 Some(port) => Some(port.unwrap_or(0)),
@@ -67,6 +73,7 @@ pub(super) fn write(
 
             let after = writer.start_order(service, group, import);
             let ready = writer.templates(&service.health_command());
+            // Whether the service exists only to run Antithesis test commands.
             let only_tests = service.kind == Kind::Client && service.has_test_commands;
             let only_tests = only_tests && import.has_test_commands;
 
@@ -121,7 +128,7 @@ fn listening_port(service: &Service, group: &Group<'_>, all: &[Service]) -> Opti
 fn unsupported_faults(service: &Service, storage: &Storage<'_>, only_tests: bool) -> Option<Value> {
     let is_diskless = service.lacks_image_volumes && storage.volumes.is_empty();
     let (classes, reason) = match (only_tests, is_diskless) {
-        // A killed command rules out the `finally_` commands.
+        // If a fault kills a test command, the final checks (`finally_` commands) cannot run.
         (true, _) => (
             "kill stop crash-loop kill-starting memory power-loss disk damage",
             "it only runs tests",
@@ -187,19 +194,24 @@ impl<'a> Writer<'a> {
         text.split_inclusive(is_separator).map(replace).collect()
     }
 
+    /// Returns `words` as a TOML array of templates, or `None` if there are none.
     fn templates(&self, words: &[String]) -> Option<Value> {
         (!words.is_empty())
             .then(|| Vec::from_iter(words.iter().map(|word| self.template(word))).into())
     }
 
     /// Returns the roles that must be ready before `service` starts.
+    ///
+    /// Compose's `service_started` waits only for a start, but a role's `after` waits for
+    /// readiness. Such a dependency is therefore dropped if the two services could wait for each
+    /// other.
     fn start_order(
         &self,
         service: &Service,
         group: &Group<'_>,
         import: &mut Import,
     ) -> Vec<String> {
-        // These cannot do their work before `service` has started.
+        // A service is held up if it cannot do its work before `service` has started.
         let is_held_up = |other: &&Service| {
             other.name == service.name
                 || other.ancestors.contains(&service.name)
@@ -268,7 +280,8 @@ impl<'a> Writer<'a> {
         let entrypoint = service.entrypoint.as_deref();
         let entrypoint =
             entrypoint.map(|words| self.templates(words).unwrap_or(Value::Array(Vec::new())));
-        // A role's empty `command` would select the image's.
+        // A role's empty `command` would select the image's default. `{flags}` prevents that, and
+        // expands to nothing unless the user passes flags.
         let no_arguments = || entrypoint.is_none().then(|| vec!["{flags}"].into());
         let command = service.command.as_deref();
         let command = command.and_then(|words| self.templates(words).or_else(no_arguments));

@@ -24,15 +24,18 @@ pub(super) enum Kind {
     Client,
 }
 
-/// How a port is known, from the weakest evidence that clients use it to the strongest.
+/// How a port is declared, from the weakest evidence that clients use it to the strongest.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Exposure {
     /// A setting or a health check names it.
     Setting,
+    /// The image has it in `EXPOSE`.
     Image,
+    /// It is in the service's `expose`.
     Exposed,
+    /// It is in `ports`, and Docker chooses the port on the host.
     Published,
-    /// It is published on a port that the file chooses.
+    /// It is in `ports`, with a fixed port on the host.
     Fixed,
 }
 
@@ -60,12 +63,14 @@ impl Port {
     }
 }
 
-/// The settings of a service that have a meaning in a role.
+/// A service. The fields up to `settings` come from the compose file, the next four from the image,
+/// and the rest from comparing the services.
 #[derive(Default)]
 pub(super) struct Service {
     pub(super) name: String,
     pub(super) image: String,
     pub(super) build: Option<Value>,
+    /// The number of containers.
     pub(super) count: u32,
     pub(super) entrypoint: Option<Vec<String>>,
     pub(super) command: Option<Vec<String>>,
@@ -78,12 +83,15 @@ pub(super) struct Service {
     /// Other services, each with the name by which this one reaches it.
     pub(super) links: Vec<(String, String)>,
     pub(super) env: BTreeMap<String, String>,
-    /// The `test` of its own health check or else of the image's, which starts with its kind.
+    /// The `test` of its own health check, or else of the image's. It starts with `CMD`,
+    /// `CMD-SHELL` or `NONE`.
     pub(super) health_test: Vec<String>,
     pub(super) dependencies: BTreeMap<String, Condition>,
     /// The entries of `ports`, and then those of `expose`.
     pub(super) ports: Vec<Port>,
+    /// The mounted volumes, files and directories.
     pub(super) attachments: Vec<Attachment>,
+    /// The flags, variables and lines of configuration files, by which services are compared.
     pub(super) settings: Settings,
     /// The ports that the image exposes, if it is available.
     pub(super) image_ports: Option<BTreeSet<u16>>,
@@ -91,8 +99,9 @@ pub(super) struct Service {
     pub(super) shell: Option<Vec<String>>,
     /// Whether the image is known to declare no volume.
     pub(super) lacks_image_volumes: bool,
+    /// Whether it has Antithesis test commands, which take the place of a client.
     pub(super) has_test_commands: bool,
-    /// The image, under one name for all services that are built alike.
+    /// The image by which it is compared. Services with equal `build` keys have the same origin.
     pub(super) origin: String,
     /// The other services whose host names occur in its settings.
     pub(super) mentions: BTreeSet<String>,

@@ -1,6 +1,8 @@
 //! The command line, environment and configuration files of a service, as named settings.
 //!
-//! The rules that read them know common English words, such as `join` or `metrics`, and no product.
+//! Other modules compare these settings to guess which services are replicas, jobs or clients.
+//! They look for common words, such as `join` or `metrics`, and know no specific product. A
+//! vocabulary, such as [`ROLES`], is a list of such words, separated by spaces.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +17,7 @@ pub(super) const JOINING: &str = "join bootstrap seed seeds init initial initial
 const WRAPPERS: &str = "sh bash ash dash env exec python node java ruby perl php dotnet";
 /// Commands of a shell script that run no program of the service.
 const SHELL: &str = "sleep tail wait echo set cd export done fi esac";
-/// The numbers of settings and of commands that are considered. Services are compared in pairs.
+/// The limits on the settings and commands of a service, which bound the time to compare all pairs.
 const VALUES_MAX: usize = 2000;
 const COMMANDS_MAX: usize = 200;
 
@@ -74,6 +76,7 @@ impl Settings {
             let is_first = self.last_command.is_empty();
             let file_words = Vec::from_iter(words(file));
             let is_wrapper = matches!(&file_words[..], [only] if is_among(only, WRAPPERS));
+            // Skip a leading interpreter and its flags, such as `sh -c`.
             if is_first && (is_wrapper || is_wrapped && word.starts_with('-')) {
                 is_wrapped = true;
                 continue;
@@ -81,16 +84,20 @@ impl Settings {
 
             self.last_command.push(word.to_owned());
             if word.starts_with('-') || word.contains('=') && open_flag.is_none() {
+                // The word is a flag, or a `NAME=VALUE` that is not the value of a flag.
                 let (name, value) = word.split_once('=').unwrap_or((word, ""));
                 open_flag = (name == word).then(|| name.trim_start_matches('-'));
                 self.add(name.trim_start_matches('-'), value);
             } else if let Some(name) = open_flag {
                 self.add(name, word);
             } else if is_first && !word.contains(':') {
+                // The word is the program. Digits are dropped, so that `db1.sh` equals `db2.sh`.
                 program.push(file.replace(|c: char| c.is_ascii_digit(), ""));
             } else if word.chars().all(|c| c.is_alphabetic() || "-_".contains(c)) {
+                // A plain word is a subcommand.
                 program.push(word.to_owned());
             } else if program != ["sleep"] {
+                // Other arguments form one setting. The duration of a `sleep` is irrelevant.
                 self.add("arguments", word);
             }
         }
@@ -105,7 +112,8 @@ impl Settings {
         main.or(self.programs.last()).map_or(&[], |program| program)
     }
 
-    /// Adds the lines of a configuration file. The first word of each is its name.
+    /// Adds the lines of a configuration file, in any common format. The first word of a line is
+    /// the name of a setting, and the rest is its value.
     pub(super) fn add_file(&mut self, text: &str) {
         let is_part = |c: char| c.is_alphanumeric() || "-_.".contains(c);
         // The indentation and the name of each section that encloses the line.
@@ -116,6 +124,7 @@ impl Settings {
             if !line.is_empty() && !line.starts_with(['#', ';', '/']) {
                 let line = line.trim_start_matches(|c: char| !c.is_alphabetic());
                 let (name, value) = line.split_once(|c| !is_part(c)).unwrap_or((line, ""));
+                // Remove the closing tag of XML, and the punctuation of other formats.
                 let value = value.split("</").next().unwrap_or(value);
                 let value = value.trim_matches(|c| " \t=:\"',;".contains(c));
                 sections.retain(|&(outer_indent, _)| outer_indent < indent);
@@ -133,6 +142,8 @@ impl Settings {
         }
     }
 
+    /// Appends `value` to the setting `name`. The values of a repeated setting are joined by
+    /// spaces.
     fn add(&mut self, name: &str, value: &str) {
         if self.values.len() >= VALUES_MAX {
             return;
@@ -163,6 +174,8 @@ impl Settings {
 
 /// Splits a shell script into its commands.
 pub(super) fn commands(script: &str) -> Vec<String> {
+    // A line that starts with a flag continues a command. A ` -- ` starts another command, as in
+    // `wait-for db -- server`.
     let script = script.replace("\\\n", " ").replace("\n-", " -");
     let script = script.replace(" -- ", "; ");
     let lines = script.lines().filter(|line| !line.trim().starts_with('#'));
@@ -219,6 +232,7 @@ pub(super) fn addresses(text: &str) -> impl Iterator<Item = Address<'_>> {
                 let mut fields = part.split(':');
                 let host = fields.next().unwrap_or_default();
                 let ports = fields.filter_map(|field| field.parse().ok()).map(Some);
+                // A host may have several ports, as in `zk1:2888:3888`. Each yields one address.
                 let mut ports = Vec::from_iter(ports);
                 if ports.is_empty() {
                     ports.push(None);

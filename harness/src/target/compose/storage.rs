@@ -1,4 +1,8 @@
 //! Assigns the volumes of all services to the nodes' disks, or to the directory that they share.
+//!
+//! Disk faults affect only a node's own disk, so a volume goes there whenever it has a single user.
+//! If one server shares a volume with jobs or clients, the server is its owner and keeps it on its
+//! disk, and the others exchange a copy. Any other volume with several users is shared.
 
 use super::service::{Kind, Service};
 use super::volumes::{Attachment, Source};
@@ -10,14 +14,15 @@ use std::path::Path;
 /// The volumes of one service, in the terms of a role.
 #[derive(Default)]
 pub(super) struct Storage<'a> {
+    /// The paths in the container that are on the node's own disk.
     pub(super) volumes: Vec<String>,
     /// The template of each mount's source, by its path in the container.
     pub(super) mounts: BTreeMap<String, String>,
-    /// The service and the path whose contents a volume starts with, by its own path.
+    /// For each path in the container that starts as a copy, the service and the path to copy from.
     pub(super) copies: BTreeMap<&'a str, (&'a str, &'a str)>,
 }
 
-/// One mount of a source.
+/// A service, and the entry by which it mounts a volume, a file or a directory.
 type Mount<'a> = (&'a Service, &'a Attachment);
 
 /// Returns the storage of each service, by its name.
@@ -100,7 +105,9 @@ fn split_owner<'a>(
     }
 }
 
-/// Returns the template of `source` as a mount of `nodes` nodes, or `None` for a volume.
+/// Returns the value for `source` in a role's `mounts`, or `None` if it belongs on the node's disk.
+/// `nodes` is the number of nodes that mount it, and `number` makes its name unique. Files that
+/// must be copied to the target directory are added to `import`.
 fn template(number: u32, source: &Source, nodes: u32, import: &mut Import) -> Option<String> {
     let name = |path: &Path| {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
@@ -112,6 +119,7 @@ fn template(number: u32, source: &Source, nodes: u32, import: &mut Import) -> Op
         import.files.insert(name.clone(), contents);
         format!("{{dir}}/{name}")
     };
+    // A file is public if every user may read it.
     let is_public = |path: &Path| {
         path.metadata()
             .is_ok_and(|metadata| metadata.mode() & 0o004 != 0)
@@ -120,7 +128,8 @@ fn template(number: u32, source: &Source, nodes: u32, import: &mut Import) -> Op
         Source::Memory => crate::target::image::TMPFS.to_owned(),
         Source::Text(name, text) => copy(name.as_ref(), Contents::Text(text.clone())),
         Source::File(path) if is_public(path) => copy(path, Contents::Copy(path.clone())),
-        // A private file keeps its mode and owner that way, and stays out of the plans.
+        // A private file is mounted from its original path. It thus keeps its mode and owner, and
+        // its contents are not stored in the plan of a run.
         Source::File(path) | Source::Directory(path) => literal(&path.display().to_string()),
         _ if nodes > 1 => format!("{{shared}}/{}", name(source.volume()?)),
         _ => return None,

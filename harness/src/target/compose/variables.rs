@@ -9,19 +9,21 @@ use std::path::Path;
 const DEPTH_MAX: usize = 16;
 /// The limit on the total length of the values that replace variables.
 const BYTES_MAX: usize = 16 << 20;
+const BYTE_ORDER_MARK: char = '\u{feff}';
 
 /// The variables that a compose file can refer to.
 #[derive(Default)]
 pub(super) struct Variables {
     values: BTreeMap<String, String>,
-    /// The total length of the values so far.
+    /// The total length of the values that have replaced variables so far.
     bytes: usize,
     /// The variables that were used without a value or a default.
     pub(super) unset: BTreeSet<String>,
 }
 
 impl Variables {
-    /// Returns this process's environment, and then the variables in `directory/.env`.
+    /// Returns the variables of this process's environment and of `directory/.env`. The environment
+    /// takes precedence.
     pub(super) fn of_project(directory: &Path) -> Result<Self, String> {
         let text = |raw: std::ffi::OsString| raw.into_string().ok();
         let values =
@@ -61,61 +63,59 @@ impl Variables {
         parsed.map_err(|problem| format!("{}: {problem}", path.display()))
     }
 
+    /// Adds the variables in `text`, the contents of an environment file, to `entries`.
     fn parse_file(
         &mut self,
         text: &str,
         is_raw: bool,
         entries: &mut BTreeMap<String, String>,
     ) -> Result<(), String> {
-        let mut rest = text.trim_start_matches('\u{feff}');
+        let mut rest = text.trim_start_matches(BYTE_ORDER_MARK);
         while !rest.is_empty() {
-            let (line, next) = rest.split_once('\n').unwrap_or((rest, ""));
-            if line.trim().is_empty() || line.trim_start().starts_with('#') {
-                rest = next;
-                continue;
-            }
-
-            // Docker Compose also accepts `NAME: value`.
-            let entry = line.split_once(|c| c == '=' || c == ':' && !is_raw);
-            let name = entry.map_or(line, |(name, _)| name).trim();
-            let exported = name
-                .strip_prefix("export")
-                .filter(|after| after.starts_with([' ', '\t']));
-            let name = exported.unwrap_or(name).trim();
-            if name.is_empty() || name.contains(char::is_whitespace) {
-                return Err(format!("expected NAME=VALUE, got {}", quote(line)));
-            }
-
-            let (before, unquoted) = match entry {
-                Some(parts) if !is_raw => parts,
-                // A raw value is taken as written, and a bare name takes the project's value.
-                _ => {
-                    let value = entry.map(|(_, value)| value.trim_end_matches('\r').to_owned());
-                    if let Some(value) = value.or_else(|| self.get(name)) {
-                        entries.insert(name.to_owned(), value);
-                    }
-                    rest = next;
-                    continue;
-                }
-            };
-
-            // A quoted value may span lines, so it is read from `rest` instead of `line`.
-            let value = rest[before.len() + 1..].trim_start_matches([' ', '\t']);
-            let template = if value.starts_with(['"', '\'']) {
-                let unclosed = || format!("the value of {name} has no closing quote");
-                let (template, after) = unquote(value).ok_or_else(unclosed)?;
-                rest = after.split_once('\n').map_or("", |(_, next)| next);
-                template
-            } else {
-                let value = unquoted.split(" #").next().unwrap_or_default();
-                rest = next;
-                value.trim().to_owned()
-            };
-
-            let value = self.expand(&template, entries, 0)?;
-            entries.insert(name.to_owned(), value);
+            rest = self.parse_entry(rest, is_raw, entries)?;
         }
         Ok(())
+    }
+
+    /// Adds the entry at the start of `text` to `entries`, or skips a blank line or a comment.
+    /// Returns the text that follows.
+    fn parse_entry<'a>(
+        &mut self,
+        text: &'a str,
+        is_raw: bool,
+        entries: &mut BTreeMap<String, String>,
+    ) -> Result<&'a str, String> {
+        let (line, after_line) = text.split_once('\n').unwrap_or((text, ""));
+        if line.trim().is_empty() || line.trim_start().starts_with('#') {
+            return Ok(after_line);
+        }
+
+        // Outside raw files, Docker Compose also accepts `NAME: value`.
+        let separator = line.find(|c: char| c == '=' || (c == ':' && !is_raw));
+        let name = without_export(&line[..separator.unwrap_or(line.len())]);
+        if name.is_empty() || name.contains(char::is_whitespace) {
+            return Err(format!("expected NAME=VALUE, got {}", quote(line)));
+        }
+
+        let Some(separator) = separator else {
+            // A name without a value passes on the project's variable of that name, if it is set.
+            if let Some(value) = self.get(name) {
+                entries.insert(name.to_owned(), value);
+            }
+            return Ok(after_line);
+        };
+        if is_raw {
+            let value = line[separator + 1..].trim_end_matches('\r');
+            entries.insert(name.to_owned(), value.to_owned());
+            return Ok(after_line);
+        }
+
+        // A quoted value may span lines, so it is read from `text` instead of `line`.
+        let (template, after_value) = split_value(&text[separator + 1..])
+            .ok_or_else(|| format!("the value of {name} has no closing quote"))?;
+        let value = self.expand(&template, entries, 0)?;
+        entries.insert(name.to_owned(), value);
+        Ok(after_value)
     }
 
     /// Interpolates every string in `value`, whose key in the file is `key`.
@@ -138,7 +138,8 @@ impl Variables {
         Ok(())
     }
 
-    /// Interpolates `text`. `earlier` has the preceding entries of an environment file.
+    /// Replaces each `$NAME` and `${...}` in `text`. `earlier` has the preceding entries of an
+    /// environment file, and `depth` counts the expressions that enclose `text`.
     fn expand(
         &mut self,
         text: &str,
@@ -156,6 +157,7 @@ impl Variables {
                 }
                 None => after.split_at(name_length(after)),
             };
+            // No variable follows, so the `$` is literal. `$$` also yields a single `$`.
             if expression.is_empty() && !after.starts_with('{') {
                 expanded.push('$');
                 rest = rest.strip_prefix('$').unwrap_or(rest);
@@ -198,6 +200,7 @@ impl Variables {
         // With a colon, as in `${A:-x}`, an empty variable counts as unset.
         let value = value.filter(|value| !value.is_empty() || !modifier.starts_with(':'));
         let modifier = modifier.strip_prefix(':').unwrap_or(modifier);
+        // `${A-x}` is `x` if A is unset, `${A+x}` is `x` if A is set, and `${A?why}` requires A.
         match (modifier.split_at_checked(1).ok_or_else(invalid)?, value) {
             (("-" | "?", _), Some(value)) => Ok(value),
             (("-", other), None) | (("+", other), Some(_)) => self.expand(other, earlier, depth),
@@ -206,6 +209,29 @@ impl Variables {
             _ => Err(invalid()),
         }
     }
+}
+
+/// Trims the name of an entry, and removes the `export` that a shell script has before it.
+fn without_export(name: &str) -> &str {
+    let name = name.trim();
+    match name.strip_prefix("export") {
+        Some(rest) if rest.starts_with([' ', '\t']) => rest.trim(),
+        _ => name,
+    }
+}
+
+/// Splits `text`, which follows the `=` of an entry, into the value and the lines after it. The
+/// variables in the value are not yet replaced. Returns `None` if a quote is not closed.
+fn split_value(text: &str) -> Option<(String, &str)> {
+    let trimmed = text.trim_start_matches([' ', '\t']);
+    if trimmed.starts_with(['"', '\'']) {
+        let (template, after_quote) = unquote(trimmed)?;
+        let after_line = after_quote.split_once('\n').map_or("", |(_, next)| next);
+        return Some((template, after_line));
+    }
+    let (line, after_line) = text.split_once('\n').unwrap_or((text, ""));
+    let without_comment = line.split(" #").next().unwrap_or_default();
+    Some((without_comment.trim().to_owned(), after_line))
 }
 
 /// Returns the length of the variable name at the start of `text`.
@@ -231,7 +257,9 @@ fn braced(text: &str) -> Option<(&str, &str)> {
     Some((&text[..end], &text[end + 1..]))
 }
 
-/// Returns the quoted value at the start of `text` as a template, and the text after it.
+/// Returns the quoted value at the start of `text`, and the text after it. The value is a template
+/// for [`Variables::expand`], so a literal `$` becomes `$$`. As in a shell, single quotes make
+/// every `$` literal, and double quotes allow escapes.
 fn unquote(text: &str) -> Option<(String, &str)> {
     let mut chars = text.chars();
     let mut template = String::new();

@@ -16,16 +16,21 @@ use std::path::{Path, PathBuf};
 /// One entry of `volumes`, `tmpfs`, `configs` or `secrets`.
 pub(super) struct Attachment {
     pub(super) source: Source,
+    /// The path in the container.
     pub(super) target: String,
     is_read_only: bool,
 }
 
+/// The thing that is mounted.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Source {
+    /// A volume without a name, which belongs to one container.
     Anonymous,
+    /// A tmpfs.
     Memory,
     Named(String),
-    /// A path of the machine whose contents the run does not use, or which has none.
+    /// A path of the machine that is missing, is empty or has old data. An empty volume replaces
+    /// it.
     Unused(PathBuf),
     /// A file, which may be missing.
     File(PathBuf),
@@ -179,6 +184,7 @@ impl Attachment {
                 (kind, source, target, is_read_only)
             }
             short => {
+                // The short syntax is `[SOURCE:]TARGET[:MODES]`.
                 let short = text(key, Some(short))?.unwrap_or_default();
                 let (source, rest) = short.split_once(':').unwrap_or(("", &short));
                 let (target, modes) = rest.split_once(':').unwrap_or((rest, ""));
@@ -204,6 +210,7 @@ impl Attachment {
             "tmpfs" => Source::Memory,
             _ if source.is_empty() => Source::Anonymous,
             _ if kind != "bind" && !source.starts_with(['.', '/', '~']) => Source::Named(source),
+            // A missing path is taken for a file if the names on both sides look like a file's.
             _ if !path.exists()
                 && has_file_extension(&path)
                 && has_file_extension(target.as_ref()) =>
@@ -241,7 +248,8 @@ fn extension(path: &Path) -> Option<&str> {
     path.extension()?.to_str()
 }
 
-/// Returns true if the name of `path` suggests a regular file.
+/// Returns true if the name of `path` suggests a regular file, unlike `conf.d`, `docker.sock` or
+/// `data.1`.
 fn has_file_extension(path: &Path) -> bool {
     let is_format =
         |suffix: &str| suffix.starts_with(char::is_alphabetic) && !["d", "sock"].contains(&suffix);

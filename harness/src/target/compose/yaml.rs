@@ -13,10 +13,12 @@ const DEPTH_MAX: usize = 32;
 /// The parser's anchor id for a value that has none.
 const NO_ANCHOR: usize = 0;
 
+/// Builds the tree from the parser's events, within the limits on size and depth.
 struct Reader<'a> {
     parser: Parser<'a, StrInput<'a>>,
     /// The value of each anchor, and its size.
     anchors: BTreeMap<usize, (Value, usize)>,
+    /// The size of the tree so far, as [`SIZE_MAX`] counts it.
     size: usize,
     line: usize,
 }
@@ -49,7 +51,8 @@ impl Reader<'_> {
             return Ok(None);
         };
         let (event, span) = event.map_err(|error| match error.info() {
-            // The parser's own limit is higher, but it reads ahead.
+            // The parser reads ahead, so it can reach its own, higher limit before `depth` is
+            // checked.
             "recursion limit exceeded" => self.too_deep(),
             _ => format!("invalid YAML: {error}"),
         })?;
@@ -67,6 +70,8 @@ impl Reader<'_> {
         let (value, anchor) = match event {
             Event::StreamStart | Event::DocumentStart(_) => return self.value(depth),
             Event::Alias(anchor) => {
+                // An anchor is stored once its value is complete, so it is missing inside that
+                // value.
                 let found = self.anchors.get(&anchor).cloned();
                 let (value, size) = found.ok_or_else(|| self.error("an alias contains itself"))?;
                 self.size += size;
@@ -106,6 +111,7 @@ impl Reader<'_> {
             if entries.contains_key(&key) {
                 return Err(self.error(&format!("the key {} appears twice", quote(&*key))));
             }
+            // The merge key `<<` includes the entries of one or more other mappings.
             match (key == "<<", self.value(depth)?.unwrap_or_default()) {
                 (true, Value::Array(sources)) => merged.extend(sources),
                 (true, source) => merged.push(source),

@@ -27,6 +27,7 @@ pub(super) struct Archive {
     members: Option<BTreeMap<PathBuf, Member>>,
 }
 
+/// An entry of a tar file: the position of its contents, or the name of the entry that it links to.
 enum Member {
     File { offset: u64, size: u64 },
     Link(PathBuf),
@@ -50,7 +51,7 @@ struct SavedImage {
     repo_tags: Option<Vec<String>>,
 }
 
-/// An OCI index or manifest.
+/// An OCI index, which lists `manifests`, or an OCI manifest, which has a `config` and `layers`.
 #[derive(Deserialize)]
 struct Listing {
     #[serde(default)]
@@ -60,6 +61,7 @@ struct Listing {
     layers: Vec<Descriptor>,
 }
 
+/// A reference from an OCI index or manifest to another file of the archive.
 #[derive(Deserialize)]
 struct Descriptor {
     digest: String,
@@ -69,6 +71,7 @@ struct Descriptor {
 }
 
 impl Descriptor {
+    /// Returns the name of the file in the archive: `sha256:abc` is stored as `blobs/sha256/abc`.
     fn member(&self) -> String {
         format!("blobs/{}", self.digest.replacen(':', "/", 1))
     }
@@ -95,7 +98,8 @@ impl Archive {
         Ok(Archive { path, members })
     }
 
-    /// Opens the member `name`.
+    /// Opens the file `name` in the archive, and follows links. The reader ends where that file
+    /// ends.
     pub(super) fn member(&self, name: &str) -> io::Result<Take<File>> {
         let missing = || {
             let message = format!("{name} is missing from the archive; export the image again");
@@ -121,7 +125,7 @@ impl Archive {
         Err(missing())
     }
 
-    /// Reads the document `name`. If the name contains a digest, verifies it.
+    /// Reads the JSON document `name`. If it is named after its digest, verifies that digest.
     fn document(&self, name: &str) -> io::Result<Vec<u8>> {
         let mut member = self.member(name)?;
         let mut bytes = Vec::new();
@@ -131,6 +135,8 @@ impl Archive {
             )));
         }
         member.read_to_end(&mut bytes)?;
+        // Everything in `blobs/` must be named after its digest. `docker save` may also write the
+        // configuration to `DIGEST.json`.
         let stem = name.rsplit(['/', ':']).next().unwrap_or_default();
         let expected = format!("sha256:{}", stem.trim_end_matches(".json"));
         if digest::is_digest(&expected) || name.starts_with("blobs/") {
@@ -193,6 +199,7 @@ impl Archive {
                 return Ok((config.member(), layers.collect()));
             }
             let platform = |descriptor: &Descriptor| descriptor.platform.clone();
+            // Tags occur only in the outermost index, so `tag` is used once.
             name = select(listing.manifests, tag.take(), Descriptor::tags, platform)?.member();
         }
         let message = format!("its indexes are nested more than {DEPTH_MAX} deep");
@@ -200,8 +207,40 @@ impl Archive {
     }
 }
 
+/// An entry of an archive's list of images, with the facts by which one is selected.
+struct Candidate<T> {
+    image: T,
+    tags: Vec<String>,
+    /// The operating system and the architecture, if the archive states them.
+    platform: Option<Platform>,
+}
+
+impl<T> Candidate<T> {
+    /// Fails if the image is for another platform. An unknown platform is accepted.
+    fn check_platform(&self) -> io::Result<()> {
+        self.platform.as_ref().map_or(Ok(()), Platform::check)
+    }
+
+    /// Returns false if the image needs a variant of the architecture, such as `amd64/v3`, that
+    /// this machine does not support.
+    fn has_supported_variant(&self) -> bool {
+        self.platform
+            .as_ref()
+            .is_none_or(Platform::has_supported_variant)
+    }
+
+    /// Returns true if both entries are builds of one image. Without tags, the only sign of that
+    /// is that their platforms differ.
+    fn is_variant_of(&self, other: &Self) -> bool {
+        self.tags == other.tags && (!self.tags.is_empty() || self.platform != other.platform)
+    }
+}
+
 /// Returns the one of `images` that has `tag`, or the only one if there is no tag. Of several
 /// variants of an image, returns the first that this machine can run.
+///
+/// The two archive formats have different entries, so the caller supplies the functions that read
+/// the `tags` and the `platform` of an entry.
 fn select<T>(
     images: Vec<T>,
     tag: Option<&str>,
@@ -209,54 +248,56 @@ fn select<T>(
     platform: impl Fn(&T) -> Option<Platform>,
 ) -> io::Result<T> {
     let known_tags = BTreeSet::from_iter(images.iter().flat_map(tags));
-    let is_wanted = |image: &T| {
-        let has = |tag| {
-            (tags(image).iter()).any(|name| name == tag || name.ends_with(&format!("/{tag}")))
-        };
-        tag.is_none_or(has)
-    };
-    let images = images.into_iter().filter(is_wanted);
-    let mut images = Vec::from_iter(images.map(|image| (platform(&image), image)));
+    let mut candidates = Vec::new();
+    for image in images {
+        let own_tags = tags(&image);
+        if tag.is_none_or(|wanted| has_tag(&own_tags, wanted)) {
+            candidates.push(Candidate {
+                tags: own_tags,
+                platform: platform(&image),
+                image,
+            });
+        }
+    }
 
-    let check =
-        |(platform, _): &(Option<Platform>, T)| platform.as_ref().map_or(Ok(()), Platform::check);
-    let first_platform_check = images.first().map_or(Ok(()), check);
-    images.retain(|image| check(image).is_ok());
-    if images.is_empty() {
+    let first_platform_check = candidates.first().map_or(Ok(()), Candidate::check_platform);
+    candidates.retain(|candidate| candidate.check_platform().is_ok());
+    if candidates.is_empty() {
         // If the platform ruled out every image, that is the error to report.
         first_platform_check?;
     }
 
-    let are_distinct_images = |pair: &[(Option<Platform>, T)]| {
-        let (platform_a, image_a) = &pair[0];
-        let (platform_b, image_b) = &pair[1];
-        let names = tags(image_a);
-        // Untagged entries are variants of one image only if their platforms differ.
-        names != tags(image_b) || names.is_empty() && platform_a == platform_b
-    };
-    if images.is_empty() || images.windows(2).any(are_distinct_images) {
-        let advice = match Vec::from_iter(known_tags).join(", ") {
-            known_tags if known_tags.is_empty() => {
-                "none has a tag, so save one by its name".to_owned()
-            }
-            known_tags => format!(
-                "select one with PATH#TAG (tags: {})",
-                excerpt(&known_tags, 300)
-            ),
-        };
-        let count = images.len();
-        let message = format!("{count} images in the archive match; {advice}");
-        return Err(io::Error::other(message));
+    let are_one_image = candidates
+        .windows(2)
+        .all(|pair| pair[0].is_variant_of(&pair[1]));
+    if candidates.is_empty() || !are_one_image {
+        return Err(no_unique_match(candidates.len(), known_tags));
     }
 
-    // Prefer a variant of the architecture that this machine supports.
-    let is_supported = |(platform, _): &(Option<Platform>, T)| {
-        platform
-            .as_ref()
-            .is_none_or(Platform::has_supported_variant)
+    let supported = candidates.iter().position(Candidate::has_supported_variant);
+    Ok(candidates.swap_remove(supported.unwrap_or(0)).image)
+}
+
+/// Returns true if `wanted` is among `tags`, possibly after a prefix such as `docker.io/library/`.
+fn has_tag(tags: &[String], wanted: &str) -> bool {
+    let suffix = format!("/{wanted}");
+    tags.iter()
+        .any(|tag| tag == wanted || tag.ends_with(&suffix))
+}
+
+/// Returns the error for a selection that matches `count` images instead of one.
+fn no_unique_match(count: usize, known_tags: BTreeSet<String>) -> io::Error {
+    const LISTED_CHARS_MAX: usize = 300;
+    let listed = Vec::from_iter(known_tags).join(", ");
+    let advice = if listed.is_empty() {
+        "none has a tag, so save one by its name".to_owned()
+    } else {
+        format!(
+            "select one with PATH#TAG (tags: {})",
+            excerpt(&listed, LISTED_CHARS_MAX)
+        )
     };
-    let index = images.iter().position(is_supported).unwrap_or(0);
-    Ok(images.swap_remove(index).1)
+    io::Error::other(format!("{count} images in the archive match; {advice}"))
 }
 
 fn parse<T: DeserializeOwned>(name: &str, bytes: &[u8]) -> io::Result<T> {
