@@ -33,7 +33,8 @@ use archive::Archive;
 use std::io;
 use std::path::Path;
 
-/// The directory of an image that holds Antithesis test templates.
+/// The directory in which an image for Antithesis has its test commands: programs that exercise the
+/// system in place of a client.
 pub(crate) const TEST_COMMANDS: &str = "/opt/antithesis/test/v1";
 
 /// The source of a mount that is in memory, and empty at every start.
@@ -42,6 +43,7 @@ pub(crate) const TMPFS: &str = "tmpfs";
 /// Returns `source` with an absolute path if it refers to a file in `directory`, and unchanged if
 /// it is a name.
 pub(crate) fn locate(source: &str, directory: &Path) -> String {
+    // `{dir}` is the placeholder for the target's directory in a `target.toml`.
     let source = source
         .strip_prefix("{dir}/")
         .map_or_else(|| source.to_owned(), |relative| format!("./{relative}"));

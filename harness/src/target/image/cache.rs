@@ -6,6 +6,9 @@
 //!                    file for each identity that an engine reported for it
 //!     partial/       an image that is being exported, unpacked or removed
 //! ```
+//!
+//! An engine is docker, podman or skopeo. An identity is an engine's description of an image, such
+//! as its ID. It lets a later run find the image without exporting it again.
 
 use super::archive::{Archive, Manifest};
 use super::config::{Config, Document, has_many_ids};
@@ -23,7 +26,7 @@ use std::path::{Path, PathBuf};
 
 const CONFIG: &str = "config.json";
 const PARTIAL: &str = "partial";
-/// The suffix of an image whose files all belong to the user.
+/// The suffix of an image that was unpacked without root, so that all its files belong to the user.
 const ROOTLESS: &str = "-rootless";
 
 /// An unpacked image. It stays in the cache until this process exits.
@@ -90,6 +93,7 @@ impl Cache {
         Ok(cache)
     }
 
+    /// Returns the directory for the image with `digest`, or `None` if the digest is malformed.
     fn directory(&self, digest: &str) -> Option<PathBuf> {
         let suffix = if has_many_ids() { "" } else { ROOTLESS };
         Some(self.0.join(format!("{}{suffix}", digest::hex(digest)?)))
@@ -122,12 +126,12 @@ impl Cache {
     /// Returns the directories of all images, and that of an interrupted change.
     pub(crate) fn entries(&self) -> Vec<PathBuf> {
         let entries = fs::read_dir(&self.0).into_iter().flatten().flatten();
-        let is_ours = |entry: &fs::DirEntry| {
+        let is_cache_entry = |entry: &fs::DirEntry| {
             let name = entry.file_name().display().to_string();
             let digest = format!("sha256:{}", name.trim_end_matches(ROOTLESS));
             name == PARTIAL || digest::is_digest(&digest)
         };
-        let mut paths = Vec::from_iter(entries.filter(is_ours).map(|entry| entry.path()));
+        let mut paths = Vec::from_iter(entries.filter(is_cache_entry).map(|entry| entry.path()));
         paths.sort();
         paths
     }
@@ -136,6 +140,8 @@ impl Cache {
     pub(crate) fn remove(&self, entry: &Path) -> io::Result<bool> {
         let change = self.lock()?;
         if entry != change.partial {
+            // The exclusive lock succeeds only if no run holds its shared one. Renaming first
+            // ensures that an interrupted removal leaves no incomplete image behind.
             let Some(_unused) = crate::store::lock_directory(entry)? else {
                 return Ok(false);
             };
@@ -144,7 +150,8 @@ impl Cache {
         root::remove(&change.partial).map(|()| true)
     }
 
-    /// Waits until no other process is changing the cache.
+    /// Waits until no other process is changing the cache, and clears the leftovers of an
+    /// interrupted change.
     pub(super) fn lock(&self) -> io::Result<Change<'_>> {
         let lock = File::open(&self.0)?;
         let partial = self.0.join(PARTIAL);
@@ -207,10 +214,10 @@ impl Change<'_> {
         bar.finish_and_clear();
 
         fs::write(directory.join(CONFIG), &manifest.config)?;
-        let home = self.cache.directory(&manifest.digest);
-        let home = home.expect("a computed digest is well formed");
-        root::remove(&home)?;
-        fs::rename(directory, home)?;
+        let destination = self.cache.directory(&manifest.digest);
+        let destination = destination.expect("a computed digest is well formed");
+        root::remove(&destination)?;
+        fs::rename(directory, destination)?;
         let image = self.cache.get(&manifest.digest);
         image.ok_or_else(|| io::Error::other("it vanished from the cache"))
     }
@@ -218,7 +225,7 @@ impl Change<'_> {
 
 impl Drop for Change<'_> {
     fn drop(&mut self) {
-        // After a failure, the next change or `ordeal clean --images` removes it.
+        // If this fails, the next change or `ordeal clean --images` removes the directory.
         let _ = root::remove(&self.partial);
     }
 }

@@ -38,6 +38,7 @@ impl Platform {
     /// Returns true if this machine is known to have the instructions that the variant requires.
     pub(super) fn has_supported_variant(&self) -> bool {
         match self.variant.as_deref().unwrap_or_default() {
+            // These are the baselines of amd64 and arm64, which every such CPU has.
             "" | "v1" | "v8" | "v8.0" => true,
             #[cfg(target_arch = "x86_64")]
             "v2" => is_x86_feature_detected!("sse4.2"),
@@ -96,7 +97,7 @@ impl Config {
         self.volumes.iter().flat_map(BTreeMap::keys)
     }
 
-    /// Returns the test of `HEALTHCHECK`, which starts with its kind.
+    /// Returns the test of `HEALTHCHECK`, which starts with `CMD`, `CMD-SHELL` or `NONE`.
     pub(crate) fn health_test(&self) -> &[String] {
         let test = self
             .healthcheck
@@ -138,38 +139,47 @@ impl Account {
         let (user, group) = user.split_once(':').unwrap_or((user, ""));
         let user = if user.is_empty() { "0" } else { user };
 
-        // The rows are `name:password:uid:gid:comment:home` and `name:password:gid:members`.
+        // The columns of `name:password:uid:gid:comment:home` and `name:password:gid:members`.
+        const NAME: usize = 0;
+        const ID: usize = 2;
+        const PRIMARY_GID: usize = 3;
+        const MEMBERS: usize = 3;
+        const HOME: usize = 5;
+
         let users = table(root, "etc/passwd");
         let groups = table(root, "etc/group");
-        let is_named = |row: &&Vec<String>, name: &str| row[0] == name || row[2] == name;
+        let is_named = |row: &&Vec<String>, name: &str| row[NAME] == name || row[ID] == name;
         let unknown = |kind: &str, name: &str| {
             io::Error::other(format!(
                 "the image has no {kind} {name}; set `user` to a number"
             ))
         };
 
+        // A user or a group that the image does not list must be a number.
         let entry = users.iter().find(|row| is_named(row, user));
-        let uid = entry.map_or(user, |row| &row[2]).parse();
+        let uid = entry.map_or(user, |row| &row[ID]).parse();
         let gid = match (group, groups.iter().find(|row| is_named(row, group))) {
-            ("", _) => entry.map_or("0", |row| &row[3]),
-            (_, Some(row)) => &row[2],
+            ("", _) => entry.map_or("0", |row| &row[PRIMARY_GID]),
+            (_, Some(row)) => &row[ID],
             (number, None) => number,
         };
 
         let is_member = |row: &&Vec<String>| {
-            let name = entry.map(|entry| &entry[0]);
+            let name = entry.map(|entry| &entry[NAME]);
             // An explicit group replaces the supplementary ones.
             group.is_empty()
-                && name.is_some_and(|name| row[3].split(',').any(|member| member == name))
+                && name.is_some_and(|name| row[MEMBERS].split(',').any(|member| member == name))
         };
-        let groups = groups.iter().filter(is_member);
+        let supplementary = groups.iter().filter(is_member);
 
         Ok(Account {
             uid: uid.map_err(|_| unknown("user", user))?,
             gid: gid.parse().map_err(|_| unknown("group", gid))?,
-            groups: groups.filter_map(|row| row[2].parse().ok()).collect(),
+            groups: supplementary
+                .filter_map(|row| row[ID].parse().ok())
+                .collect(),
             home: entry
-                .and_then(|row| row.get(5))
+                .and_then(|row| row.get(HOME))
                 .map_or("/", |home| home)
                 .to_owned(),
         })
@@ -191,8 +201,9 @@ fn table(root: &Path, name: &str) -> Vec<Vec<String>> {
     rows.filter(|row| row.len() >= 4).collect()
 }
 
-/// Returns true if containers get real user ids. Otherwise the sandbox has a single id, which
-/// stands for the container's user. The result is the same inside and outside the sandbox.
+/// Returns true if containers can have the image's own user ids, which requires root. Otherwise,
+/// the run's user namespace maps a single id, which becomes the container's user. The result is the
+/// same inside and outside that namespace.
 pub(super) fn has_many_ids() -> bool {
     const CAP_SYS_ADMIN: u64 = 1 << 21;
     let read = |name| std::fs::read_to_string(format!("/proc/self/{name}")).unwrap_or_default();

@@ -1,4 +1,4 @@
-//! Moves `ordeal launch` into a container.
+//! Moves the launcher, which is the `ordeal launch` process that starts a node, into a container.
 //!
 //! ```text
 //!   launcher         stays in the sandbox: passes on signals, output and the exit code
@@ -119,6 +119,7 @@ impl Container {
         }
     }
 
+    /// Creates the container, with the child as its first process.
     fn start(&self, config: &Config, signals: SigSet) -> io::Result<Entered> {
         let mut pid_file = File::create(self.home.join(PID_FILE))?;
         pid_file.lock()?;
@@ -132,6 +133,8 @@ impl Container {
 
         // Programs reopen and truncate `/dev/stdout`, so it must be a pipe and not the log.
         let (mut output, writer) = io::pipe()?;
+        // Only the outer process can write the id maps of the inner one's user namespace. The two
+        // synchronize that step by sending one byte each way.
         let (mut outer, mut inner) = UnixStream::pair()?;
 
         let own_pid_namespace = File::open("/proc/self/ns/pid")?;
@@ -163,25 +166,18 @@ impl Container {
         drop((writer, inner));
         // A process cannot start threads while its children would be in another pid namespace.
         setns(own_pid_namespace, CloneFlags::CLONE_NEWPID)?;
+        // This process's stdout is the node's log. A thread copies the container's output to it.
         let mut log = File::from(io::stdout().as_fd().try_clone_to_owned()?);
         let relay = std::thread::spawn(move || {
             // If the log cannot be written, the program must not block or get SIGPIPE.
             io::copy(&mut output, &mut log).or_else(|_| io::copy(&mut output, &mut io::sink()))
         });
 
-        // If the child has failed, it has printed the reason.
-        if outer.read_exact(&mut [0]).is_ok() {
-            let single = |id: u32, own: u32| (!has_many_ids).then(|| format!("{id} {own} 1"));
-            map_ids(
-                child,
-                "uid_map",
-                single(account.uid, unistd::geteuid().into()),
-            )?;
-            map_ids(
-                child,
-                "gid_map",
-                single(account.gid, unistd::getegid().into()),
-            )?;
+        // The read fails if the child has exited early. It has then printed the reason itself, and
+        // its exit code is returned below.
+        let has_user_namespace = outer.read_exact(&mut [0]).is_ok();
+        if has_user_namespace {
+            map_user_and_group(child, &account, has_many_ids)?;
             pid_file.write_all(child.to_string().as_bytes())?;
             outer.write_all(&[0])?;
         }
@@ -193,6 +189,7 @@ impl Container {
         Ok(Entered::Outside(code))
     }
 
+    /// Moves the child into the namespaces of the running container.
     fn join(&self, config: &Config, signals: SigSet) -> io::Result<Entered> {
         let deadline = Instant::now() + START_TIMEOUT;
         let open = |Running(pid)| {
@@ -216,7 +213,7 @@ impl Container {
         // Joining a pid namespace affects only children, so it precedes the fork.
         setns(&namespaces[0], CloneFlags::empty())?;
         match fork() {
-            // The first process of the pid namespace has exited in the meantime.
+            // `fork` fails with ENOMEM if the container's first process has exited meanwhile.
             Err(error) if error.kind() == io::ErrorKind::OutOfMemory => {
                 Ok(Entered::Outside(NOT_RUNNING))
             }
@@ -232,11 +229,13 @@ impl Container {
         }
     }
 
+    /// Looks up the container's user in its own `/etc/passwd`.
     fn account(&self, config: &Config) -> io::Result<Account> {
         let user = self.user.as_deref().or(config.user.as_deref());
         Account::find(&files::root(&self.home), user.unwrap_or_default())
     }
 
+    /// Combines the image's settings with this container's replacements for them.
     fn process(&self, config: &Config, account: &Account) -> Process {
         let entrypoint = self.entrypoint.as_ref().or(config.entrypoint.as_ref());
         // As in Docker, another entrypoint discards the image's command.
@@ -270,8 +269,24 @@ impl Container {
     }
 }
 
-/// Writes the id map `file` of `child`. Every id maps to itself, unless there is a `single` line
-/// for the sandbox's only id.
+/// Writes the id maps of the user namespace of `child`. Without root, only this process's own ids
+/// are available, so they appear as those of `account`.
+fn map_user_and_group(child: Pid, account: &Account, has_many_ids: bool) -> io::Result<()> {
+    let single = |id: u32, own: u32| (!has_many_ids).then(|| format!("{id} {own} 1"));
+    map_ids(
+        child,
+        "uid_map",
+        single(account.uid, unistd::geteuid().into()),
+    )?;
+    map_ids(
+        child,
+        "gid_map",
+        single(account.gid, unistd::getegid().into()),
+    )
+}
+
+/// Writes the id map `file` of `child`. It consists of the line `single` if that is given, and
+/// otherwise maps each of this process's ids to itself.
 fn map_ids(child: Pid, file: &str, single: Option<String>) -> io::Result<()> {
     let own = fs::read_to_string(format!("/proc/self/{file}"))?;
     let identity = |line: &str| match Vec::from_iter(line.split_whitespace())[..] {
@@ -302,6 +317,7 @@ fn wait(child: Pid, signals: SigSet) -> io::Result<u8> {
             WaitStatus::Signaled(_, signal, _) => 128 + signal as i32,
             _ => {
                 let signal = signals.wait()?;
+                // SIGCHLD only wakes this loop. `kill` with `None` sends nothing.
                 let forwarded = (signal != Signal::SIGCHLD).then_some(signal);
                 kill(child, forwarded)?;
                 continue;

@@ -1,5 +1,7 @@
 //! Resolves the name of an image through docker, podman or skopeo, which know the user's
 //! registries and logins.
+//!
+//! Such a program is called an engine here. It only exports the image, and never runs it.
 
 use super::archive::Archive;
 use super::cache::{Cache, Image};
@@ -31,6 +33,7 @@ pub(super) fn fetch(name: &str, cache: &Cache) -> io::Result<Image> {
     for engine in engines {
         match identify(engine, name, may_pull) {
             Ok(identity) => return export(engine, name, &identity, cache),
+            // This engine is not installed.
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             Err(error) => failures.push(error.to_string()),
         }
@@ -47,8 +50,8 @@ pub(super) fn fetch(name: &str, cache: &Cache) -> io::Result<Image> {
     )))
 }
 
-/// Returns bytes that change whenever `name` refers to another image. Pulls a missing image if
-/// it `may_pull`.
+/// Returns the image's identity: bytes that change whenever `name` refers to another image. Pulls a
+/// missing image if it `may_pull`.
 fn identify(engine: &str, name: &str, may_pull: bool) -> io::Result<Vec<u8>> {
     let here = Path::new(".");
     if engine == "skopeo" {
@@ -78,7 +81,7 @@ fn export(engine: &str, name: &str, identity: &[u8], cache: &Cache) -> io::Resul
         return Ok(image);
     }
     let change = cache.lock()?;
-    // Another run of the same campaign may have held the lock.
+    // Another run may have added the image while this one waited for the lock.
     if let Some(image) = cache.recall(identity) {
         return Ok(image);
     }

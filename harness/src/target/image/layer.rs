@@ -1,7 +1,8 @@
 //! Applies the layers of an untrusted image to a directory.
 //!
-//! Every path is resolved inside that directory, and a file is only ever created, never opened.
-//! Devices, FIFOs, set-user-ID bits and extended attributes are left out.
+//! A layer is a tar file. Every path is resolved inside the directory, and an existing file is
+//! replaced instead of opened, so that no link can redirect a write to the outside. Devices, FIFOs,
+//! set-user-ID bits and extended attributes are left out.
 
 use super::digest::{self, Hashing};
 use super::{context, root};
@@ -38,6 +39,7 @@ const OPAQUE: &[u8] = b".wh..opq";
 pub(super) struct Unpacker<'a> {
     root: &'a Path,
     keeps_owners: bool,
+    /// The total size and the number of the entries so far, in all layers.
     bytes: u64,
     entries: u64,
     /// The paths that the current layer has written, and their ancestors.
@@ -59,13 +61,15 @@ impl<'a> Unpacker<'a> {
     pub(super) fn apply(&mut self, layer: &mut dyn Read, expected: &str) -> io::Result<()> {
         self.written.clear();
         let mut layer = BufReader::with_capacity(BUFFER_BYTES, layer);
+        // Detect gzip and Zstandard by their magic numbers.
         let mut plain: Box<dyn Read + '_> = match layer.fill_buf()? {
             [0x1f, 0x8b, ..] => Box::new(MultiGzDecoder::new(layer)),
             [0x28, 0xb5, 0x2f, 0xfd, ..] => Box::new(Zstd(&mut layer, FrameDecoder::new())),
             _ => Box::new(layer),
         };
         let mut hashing = Hashing::new(&mut *plain);
-        // The tar reader buffers headers, so it gets a small allowance between entries.
+        // The tar reader holds headers in memory, so a crafted one could exhaust it. The allowance
+        // limits the bytes that it may read: between entries, only enough for the headers.
         let allowance = Cell::new(HEADER_BYTES_MAX);
         let mut archive = tar::Archive::new(Metered(&mut hashing, &allowance));
         for entry in archive.entries()? {
@@ -80,6 +84,7 @@ impl<'a> Unpacker<'a> {
             io::copy(&mut entry, &mut io::sink())?;
             allowance.set(HEADER_BYTES_MAX);
         }
+        // The digest also covers the padding after the last entry.
         io::copy(&mut archive.into_inner(), &mut io::sink())?;
         digest::verify("it", &hashing.finish(), expected)
     }
@@ -181,7 +186,9 @@ impl<'a> Unpacker<'a> {
     fn create(&self, path: &Path, entry: &mut Entry<'_, Metered<'_>>) -> io::Result<()> {
         let header = entry.header().clone();
         let kind = header.entry_type();
+        // The mask drops the set-user-ID and set-group-ID bits.
         let mode = header.mode()? & 0o1777;
+        // A directory merges with that of an earlier layer. Anything else replaces what is there.
         let is_kept = kind.is_dir()
             && path
                 .symlink_metadata()
@@ -251,6 +258,7 @@ impl Read for Zstd<'_> {
                 frame.reset(&mut **source)
             };
             match step {
+                // A skippable frame holds only metadata, and the decoder reports it as an error.
                 Err(FrameDecoderError::ReadFrameHeaderError(ReadFrameHeaderError::SkipFrame {
                     length,
                     ..

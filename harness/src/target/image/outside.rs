@@ -1,7 +1,8 @@
 //! Detects data that a container keeps outside its volumes.
 //!
-//! A power loss affects only the node's disk. If a node has changed other files since its disk was
-//! last flushed, they survive although they may not have been synced, so the fault proves nothing.
+//! A simulated power loss discards unsynced writes only on the node's disk, which holds its
+//! volumes. Files elsewhere in the container always survive. If a node keeps its data there, the
+//! fault tests nothing, so this module makes it fail instead of counting as confirmed.
 
 use super::container::{PROVIDED, upper_layer};
 use crate::store::files;
@@ -20,9 +21,14 @@ use std::sync::Arc;
 /// The paths that hold no data in any image: logs, caches and pid files.
 const SCRATCH: [&str; 4] = ["/run", "/var/run", "/var/log", "/var/cache"];
 
-/// The path of a file in a container, its length and its checksum. The modification time is left
-/// out, so that a file that an entrypoint rewrites identically at every start counts as unchanged.
-type Version = (PathBuf, u64, u32);
+/// The state of a file in a container. The modification time is left out, so that a file that an
+/// entrypoint rewrites identically at every start counts as unchanged.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Version {
+    path: PathBuf,
+    length: u64,
+    checksum: u32,
+}
 
 /// A node that runs in a container.
 pub(crate) struct Watched {
@@ -38,7 +44,8 @@ pub(crate) struct Watched {
 pub(crate) struct WatchedDisks {
     disks: Arc<dyn Disks>,
     nodes: BTreeMap<Node, Watched>,
-    /// The files of each node at the last flush.
+    /// The files that each node had outside its volumes when the disks were last flushed. A flush
+    /// makes all data durable, so only later changes matter.
     flushed: Mutex<BTreeMap<Node, BTreeSet<Version>>>,
 }
 
@@ -52,29 +59,39 @@ impl WatchedDisks {
     }
 }
 
-/// Returns the files outside the volumes that may hold data.
+/// Returns true if `path` is in [`SCRATCH`] or in `scratch`, or is a pid file, Python bytecode or
+/// the performance counters of a JVM.
+fn holds_no_data(path: &Path, scratch: &[String]) -> bool {
+    let mut ignored = SCRATCH
+        .into_iter()
+        .chain(scratch.iter().map(String::as_str));
+    let is_runtime_file = path
+        .extension()
+        .is_some_and(|extension| extension == "pid" || extension == "pyc")
+        || path.to_string_lossy().starts_with("/tmp/hsperfdata_");
+    is_runtime_file || ignored.any(|ignored| path.starts_with(ignored))
+}
+
+/// Returns the files outside the volumes that may hold data. They are in the overlay's upper layer.
 fn versions(Watched { home, scratch, .. }: &Watched) -> BTreeSet<Version> {
     let upper = upper_layer(home);
     let version = |file: &Path| {
         let path = Path::new("/").join(file.strip_prefix(&upper).ok()?);
-        let mut ignored = SCRATCH
-            .into_iter()
-            .chain(scratch.iter().map(String::as_str));
-        let is_runtime_file = path
-            .extension()
-            .is_some_and(|extension| extension == "pid" || extension == "pyc")
-            || path.to_string_lossy().starts_with("/tmp/hsperfdata_");
-        if is_runtime_file || ignored.any(|ignored| path.starts_with(ignored)) {
+        if holds_no_data(&path, scratch) {
             return None;
         }
-        // The launcher marks the files that it provides with a special modification time.
+        // `ordeal launch` marks its own files, such as `/etc/hosts`, with this modification time.
         let is_from_launcher = file.metadata().ok()?.modified().ok()? == PROVIDED;
         if is_from_launcher {
             return None;
         }
         let mut checksum = CrcWriter::new(io::sink());
         let length = io::copy(&mut File::open(file).ok()?, &mut checksum).ok()?;
-        (length > 0).then(|| (path, length, checksum.crc().sum()))
+        (length > 0).then(|| Version {
+            path,
+            length,
+            checksum: checksum.crc().sum(),
+        })
     };
     let regular = files(&upper).into_iter().filter(|file| file.is_file);
     regular.filter_map(|file| version(&file.path)).collect()
@@ -112,13 +129,19 @@ impl Disks for WatchedDisks {
                 .shared
                 .iter()
                 .flat_map(|directory| files(directory));
-            outside.extend(shared.map(|file| (file.path, file.bytes, 0)));
+            outside.extend(shared.map(|file| Version {
+                path: file.path,
+                length: file.bytes,
+                // These files are not compared with earlier versions.
+                checksum: 0,
+            }));
         } else if let Some(flushed) = self.flushed.lock().get(&node) {
             outside.retain(|version| !flushed.contains(version));
         }
-        match outside.into_iter().max_by_key(|(_, length, _)| *length) {
+        // The error names the largest file.
+        match outside.into_iter().max_by_key(|version| version.length) {
             None => Ok(lost),
-            Some((file, ..)) => Err(DiskError::OutsideVolumes { node, file }),
+            Some(Version { path: file, .. }) => Err(DiskError::OutsideVolumes { node, file }),
         }
     }
 

@@ -1,7 +1,9 @@
-//! Hides Antithesis's library from the SDKs in a container.
+//! Hides `libvoidstar.so`, the library of the Antithesis testing service, in a container.
 //!
-//! An SDK that finds the library at its fixed path reports to it instead of to a file. Instrumented
-//! programs are linked with it, so it moves to a directory in `LD_LIBRARY_PATH`.
+//! A program that uses an Antithesis SDK writes its assertions to a file, which ordeal reads. If
+//! the SDK finds the library at its fixed path, it reports to the library instead, and ordeal sees
+//! nothing. The library cannot be deleted, because instrumented programs are linked with it, so it
+//! moves to a directory in `LD_LIBRARY_PATH`.
 
 use super::root;
 use std::fs::{self, File, Permissions};

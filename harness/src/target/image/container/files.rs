@@ -3,6 +3,9 @@
 //! The image and a writable layer in memory form an overlay, which is mounted in the sandbox and so
 //! survives restarts. Volumes are directories on the node's disk. A power loss replaces the disk's
 //! mount, so they are bound again at every start.
+//!
+//! The sandbox is the set of namespaces that encloses the whole run. All of this code runs in the
+//! launcher, which is the `ordeal launch` process that starts a node.
 
 use super::super::cache::Image;
 use super::super::config::{Config, has_many_ids};
@@ -20,11 +23,12 @@ use std::time::SystemTime;
 
 /// The subdirectory of a node's directory on which the writable layer is mounted.
 const LAYER: &str = "container";
-/// The modification time of the files that the launcher puts into the writable layer.
+/// The modification time of the files that the launcher puts into the writable layer. It tells them
+/// apart from data that the node writes there.
 pub(in crate::target::image) const PROVIDED: SystemTime = SystemTime::UNIX_EPOCH;
 const NONE: Option<&str> = None;
 
-/// The user and group of the container, or `None` if there is only one id.
+/// The user and group of the container. It is `None` without root, when all files have one owner.
 type Owner = Option<(u32, u32)>;
 
 /// Returns the root directory of the container of the node whose directory is `home`.
@@ -59,7 +63,7 @@ pub(super) fn create_root(container: &Container) -> io::Result<PathBuf> {
     let directories = [Image::root(&container.image), upper, layer.join("work")];
     directories.iter().try_for_each(fs::create_dir_all)?;
 
-    // Descriptors avoid the characters that separate mount options.
+    // The options name the directories by file descriptor, because a path may contain `,` or `:`.
     let [lower, upper, work] = directories.map(File::open);
     let lower = lower?;
     let upper = upper?;
@@ -78,19 +82,7 @@ pub(super) fn create_root(container: &Container) -> io::Result<PathBuf> {
         ))
     })?;
 
-    let hosts = format!("127.0.0.1 localhost\n::1 localhost\n{}", container.hosts);
-    for (name, text) in [
-        ("hosts", hosts.as_str()),
-        ("hostname", &format!("{}\n", container.hostname)),
-        // There is no DNS server, so the lookup of any other name fails immediately.
-        ("resolv.conf", "nameserver 127.0.0.1\n"),
-    ] {
-        let path = directory(&root, "/etc")?.join(name);
-        root::remove(&path)?;
-        fs::write(&path, text)?;
-        fs::set_permissions(&path, Permissions::from_mode(0o644))?;
-        File::open(path)?.set_modified(PROVIDED)?;
-    }
+    write_network_files(container, &root)?;
 
     let mounts = container.mounts.iter();
     for (target, source) in mounts.filter(|(_, source)| !source.is_dir()) {
@@ -99,22 +91,45 @@ pub(super) fn create_root(container: &Container) -> io::Result<PathBuf> {
         copied.map_err(context(format!("cannot copy {source:?} to {target:?}")))?;
     }
     voidstar::hide(&root, PROVIDED).map_err(context("cannot move libvoidstar.so"))?;
-
-    // The run's directories keep their paths, so make ancestors such as `/root` searchable.
-    let mounts = container.mounts.iter().chain(&container.writable);
-    let unmoved = mounts.filter_map(|(target, source)| (target == source).then_some(target));
-    for ancestor in unmoved.flat_map(|path| path.ancestors().skip(1)) {
-        let ancestor = root::resolve(&root, ancestor)?;
-        if let Ok(metadata) = ancestor.metadata() {
-            fs::set_permissions(ancestor, Permissions::from_mode(metadata.mode() | 0o111))?;
-        }
-    }
+    make_run_directories_reachable(container, &root)?;
 
     File::create(marker)?;
     Ok(root)
 }
 
-/// Copies a mounted file with its mode and owner, which servers check for keys.
+/// Replaces the files in the container's `/etc` that configure name resolution.
+fn write_network_files(container: &Container, root: &Path) -> io::Result<()> {
+    let hosts = format!("127.0.0.1 localhost\n::1 localhost\n{}", container.hosts);
+    for (name, text) in [
+        ("hosts", hosts.as_str()),
+        ("hostname", &format!("{}\n", container.hostname)),
+        // There is no DNS server, so the lookup of any other name fails immediately.
+        ("resolv.conf", "nameserver 127.0.0.1\n"),
+    ] {
+        let path = directory(root, "/etc")?.join(name);
+        root::remove(&path)?;
+        fs::write(&path, text)?;
+        fs::set_permissions(&path, Permissions::from_mode(0o644))?;
+        File::open(path)?.set_modified(PROVIDED)?;
+    }
+    Ok(())
+}
+
+/// Lets every user pass through the ancestors of the run's directories. Those have the same paths
+/// inside the container as outside, so they may be below a private directory such as `/root`.
+fn make_run_directories_reachable(container: &Container, root: &Path) -> io::Result<()> {
+    let mounts = container.mounts.iter().chain(&container.writable);
+    let unmoved = mounts.filter_map(|(target, source)| (target == source).then_some(target));
+    for ancestor in unmoved.flat_map(|path| path.ancestors().skip(1)) {
+        let ancestor = root::resolve(root, ancestor)?;
+        if let Ok(metadata) = ancestor.metadata() {
+            fs::set_permissions(ancestor, Permissions::from_mode(metadata.mode() | 0o111))?;
+        }
+    }
+    Ok(())
+}
+
+/// Copies a mounted file with its mode and owner, because servers check those of private keys.
 fn copy_mounted_file(source: &Path, copy: &Path) -> io::Result<()> {
     fs::copy(source, copy)?;
     File::open(copy)?.set_modified(PROVIDED)?;
@@ -136,14 +151,15 @@ pub(super) fn enter_root(
     mount_system(root)?;
     let home = &container.home;
     let data = container.home.join("data");
-    hand_over(&data, owner)?;
+    set_owner(&data, owner)?;
     let volumes = volumes(container, config)?;
     let mounted = container.mounts.keys().chain(container.writable.keys());
     let paths = mounted.chain(&container.tmpfs).chain(volumes.keys());
-    // In this order, each directory precedes those inside it.
+    // The paths are sorted, so each directory is mounted before the paths inside it.
     for path in BTreeSet::from_iter(paths.chain([home])) {
         let mounted = match container.mounts.get(path) {
-            _ if path == home => hand_over(&directory(root, home)?, owner)
+            // Of the node's directory, the container sees the data directory: the node's disk.
+            _ if path == home => set_owner(&directory(root, home)?, owner)
                 .and_then(|()| bind(&data, &directory(root, &data)?)),
             Some(source) if !source.is_dir() => mount_file(container, root, path),
             _ => mount_directory(container, root, path, volumes.get(path), owner),
@@ -152,12 +168,13 @@ pub(super) fn enter_root(
     }
     std::env::set_current_dir(root)?;
     nix::unistd::pivot_root(".", ".").map_err(context("pivot_root"))?;
-    // The old root has copies of the other nodes' disks, which must not outlive a power loss.
+    // Detach the old root. Its copies of the other nodes' mounts would keep their disks alive
+    // through a power loss.
     umount2(".", MntFlags::MNT_DETACH)?;
     std::env::set_current_dir("/")
 }
 
-/// Returns the name on the disk of the volume at the absolute `path`.
+/// Returns the name on the disk of the volume at the absolute `path`: `var_db` for `/var/db`.
 pub(crate) fn volume_name(path: &Path) -> String {
     Vec::from_iter(path.iter().skip(1).map(|part| part.to_string_lossy())).join("_")
 }
@@ -182,7 +199,8 @@ fn volumes(container: &Container, config: &Config) -> io::Result<BTreeMap<PathBu
     Ok(volumes)
 }
 
-/// Mounts the file that belongs at `path`, if another mount hides its copy.
+/// Mounts the file that belongs at `path`, if necessary. [`create_root`] has already copied it into
+/// the overlay, which suffices unless a mounted directory hides that copy.
 fn mount_file(container: &Container, root: &Path, path: &Path) -> io::Result<()> {
     let mounted = container.mounts.keys().chain(container.writable.keys());
     let hides_path = |other: &PathBuf| other != path && path.starts_with(other);
@@ -214,11 +232,12 @@ fn mount_directory(
         ));
     }
     if is_new {
-        hand_over(&target, owner)?;
+        set_owner(&target, owner)?;
     }
 
+    // The donor is the volume of another node that `volumes_from` names. That node may have
+    // replaced it by a link, so the path is resolved within the node's directory.
     let donor = container.volumes_from.get(path);
-    // The other container can write to its directory, so the volume may have become a link.
     let donor = donor.map(|(directory, name)| root::resolve(directory, name));
     let has_entries = |source: &PathBuf| {
         source
@@ -234,6 +253,8 @@ fn mount_directory(
     if let Some(source) = container.writable.get(path) {
         fs::create_dir_all(source)?;
         fs::set_permissions(source, Permissions::from_mode(0o777))?;
+        // A shared directory starts with the initial contents, but the run's own directories, which
+        // keep their paths, do not.
         if source != path {
             fill_if_empty(source, initial)?;
         }
@@ -249,17 +270,19 @@ fn mount_directory(
 
     if let Some(name) = volume {
         let data = container.home.join("data");
-        // The container can write to the disk, so the volume may have become a link.
+        // The container may have replaced the volume by a link, which must not lead off the disk.
         let volume = root::resolve(&data, name.as_ref())?;
         if !volume.exists() {
+            // Fill the volume under another name, so that an interrupted copy is never used.
             let partial = data.join(".new-volume");
             root::remove(&partial)?;
             copy_durably(initial, &partial)?;
-            // The image's owner applies, unless the other node has given the volume to a user.
+            // The volume gets the owner that it has in the image, unless the donor belongs to a
+            // user other than root.
             let given = donor.and_then(|source| source.metadata().ok());
             let given = given.filter(|metadata| metadata.uid() != 0);
             let ownership = given.map_or_else(|| target.metadata(), Ok)?;
-            hand_over(&partial, owner.map(|_| (ownership.uid(), ownership.gid())))?;
+            set_owner(&partial, owner.map(|_| (ownership.uid(), ownership.gid())))?;
             fs::rename(partial, &volume)?;
             File::open(&data)?.sync_all()?;
         }
@@ -270,7 +293,7 @@ fn mount_directory(
 
 /// Copies the contents of `initial` into the directory `shared`, unless that has an entry.
 fn fill_if_empty(shared: &Path, initial: &Path) -> io::Result<()> {
-    // Several containers start at once.
+    // Several containers may start concurrently, and only one of them must copy.
     let lock = File::open(shared)?;
     lock.lock()?;
     if fs::read_dir(shared)?.next().is_none() {
@@ -305,7 +328,8 @@ fn mount_system(root: &Path) -> io::Result<()> {
     }
     ordeal_nemesis::internal::show_boot_id(&proc).map_err(context("cannot set the boot id"))?;
 
-    // A user namespace cannot mount it if parts of it are masked. Few programs need it.
+    // In a user namespace, mounting sysfs fails if the machine hides parts of `/sys`. Few programs
+    // need it, so the error is ignored.
     let _ = mount_new(
         "sysfs",
         &directory(root, "/sys")?,
@@ -349,7 +373,7 @@ fn directory(root: &Path, path: impl AsRef<Path>) -> io::Result<PathBuf> {
 }
 
 /// Makes `owner` the owner of `path`, if the container has real user ids.
-fn hand_over(path: &Path, owner: Owner) -> io::Result<()> {
+fn set_owner(path: &Path, owner: Owner) -> io::Result<()> {
     match owner {
         Some((uid, gid)) if path.metadata()?.uid() != uid => lchown(path, Some(uid), Some(gid)),
         _ => Ok(()),
@@ -395,7 +419,8 @@ fn bind_with(source: &Path, target: &Path, flags: MsFlags) -> io::Result<()> {
 
 fn bind_read_only(source: &Path, target: &Path) -> io::Result<()> {
     bind(source, target)?;
-    // A user namespace may not clear any of these flags.
+    // A bind mount becomes read-only through a remount. In a user namespace, that fails if it would
+    // clear `nosuid`, `nodev` or `noexec`, so these are set or kept.
     let mut flags = MsFlags::MS_BIND | MsFlags::MS_REMOUNT | MsFlags::MS_RDONLY;
     flags |= MsFlags::MS_NOSUID | MsFlags::MS_NODEV;
     flags.set(
