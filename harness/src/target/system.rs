@@ -99,12 +99,13 @@ impl SystemError {
 pub struct System {
     description: Description,
     options: BTreeMap<String, String>,
-    /// Set when the run begins.
+    /// The directories, addresses and roles of the run's nodes, set when the run begins.
     site: OnceLock<Site>,
     /// The seed and the flags of each node.
     arguments: Mutex<BTreeMap<Node, (u64, Vec<String>)>>,
     /// The output of the `version` command, set when the run begins.
     version: OnceLock<String>,
+    /// The running client programs.
     pool: Pool,
 }
 
@@ -177,6 +178,7 @@ impl System {
         Ok(dir)
     }
 
+    /// Returns the directories, addresses and roles of the nodes. Panics before the run begins.
     fn site(&self) -> &Site {
         self.site.get().expect("the run has begun")
     }
@@ -189,6 +191,7 @@ impl System {
             .unwrap_or(Node(1))
     }
 
+    /// Returns the values of placeholders such as `{ip}` for `node`.
     fn values(&self, node: Node) -> Placeholders<'_> {
         Placeholders::new(&self.description, &self.options, self.site(), node)
     }
@@ -196,6 +199,7 @@ impl System {
     /// Returns the command line of the client program for `node`.
     fn client_command(&self, node: SocketAddr) -> Vec<String> {
         let values = self.values(self.node_at(node.ip()));
+        // The address may be a relay's instead of the node's own, so it replaces these values.
         let value = |name: &str| match name {
             "node" => node.to_string(),
             "ip" => node.ip().to_string(),
@@ -211,6 +215,8 @@ impl System {
         let protocol = self.description.client.protocol();
         let role = site.role(self.node_at(node.ip()));
 
+        let admin_commands = self.description.admin.kinds();
+        let changes_members = admin_commands.contains(&AdminCommandKind::Membership);
         let format = StatusFormat {
             reports_leader: role.reports_leader(),
             has_shards: site
@@ -219,12 +225,7 @@ impl System {
                 .iter()
                 .any(|sharding| sharding.role == role.name),
             has_details: protocol == Protocol::V2,
-            has_members: protocol == Protocol::V2
-                || self
-                    .description
-                    .admin
-                    .kinds()
-                    .contains(&AdminCommandKind::Membership),
+            has_members: protocol == Protocol::V2 || changes_members,
             cluster: site.addresses.clone(),
             hostnames: container::nodes_by_name(&self.values(Node(1))),
         };
@@ -291,6 +292,7 @@ impl Target for System {
             spec: Some(node),
             ..Placeholders::new(&self.description, &self.options, &site, Node(node.id))
         };
+        // The node starts through `ordeal launch`, which gets its instructions as an argument.
         let launch = Launch::of_node(&values, &Start::default());
         NodeProgram {
             program: PathBuf::from("/proc/self/exe"),

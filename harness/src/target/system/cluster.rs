@@ -1,4 +1,8 @@
-//! The parts of a `target.toml` target that a run uses: its node programs and its driver.
+//! Implements the two traits through which a run uses a `target.toml`: [`NodePrograms`], which
+//! starts the nodes, and [`Driver`], which sends them requests and commands.
+//!
+//! A node's command line is always `ordeal launch FILE`. That file is rewritten to change what the
+//! next start does, for example after an upgrade.
 
 use super::container::{self, ContainerProbe};
 use super::description::{Action, Placeholders, SHARED, Site};
@@ -27,6 +31,8 @@ fn basic_probe(system: &System, node: SocketAddr, deadline: Duration) -> Box<dyn
     let site = system.site();
     let id = system.node_at(node.ip());
     match site.role(id) {
+        // A job, or a container without a port, accepts no connections, so its container is
+        // observed.
         role if role.one_shot || role.image.is_some() && role.port == 0 => {
             Box::new(ContainerProbe {
                 home: site.home(id),
@@ -51,7 +57,7 @@ impl NodePrograms for System {
             ClientError::new(format!("cannot write the files of target {name}: {error}"))
         })?;
 
-        // A run begins only once.
+        // A run begins only once, so the cells that are set here are still empty.
         let _ = self.site.set(Site::new(
             &self.description,
             [run_dir, &dir],
@@ -69,6 +75,7 @@ impl NodePrograms for System {
             ClientError::new(format!("cannot add `hostnames` to /etc/hosts: {error}"))
         })?;
 
+        // `installed_version` may already have run the `version` command.
         let version = match self.version.get() {
             Some(version) => Some(version.clone()),
             None => {
@@ -124,6 +131,7 @@ impl NodePrograms for System {
         let site = self.site();
         launch::erase(&site.home(node).join("data"))?;
 
+        // Record the wipe, so that the checker of protocol events expects the loss of state.
         let directory = RunDirectory::existing(site.run_dir.clone());
         let reported = directory.report_destruction(node, Kind::Wiped);
         reported.map_err(io::Error::other)
@@ -186,6 +194,7 @@ impl Driver for System {
             let undeclared = || TaskError::Refused("the target does not declare it".to_owned());
             let (key, action) = declared.ok_or_else(undeclared)?;
 
+            // The subjects are the other nodes that the task concerns, such as a member to add.
             let subjects = task::subjects(task);
             let task_run = TaskRun {
                 values: Placeholders {

@@ -1,4 +1,6 @@
-//! The containers of the nodes whose role has an image.
+//! Derives the container of a node from the keys of its role, such as `image` and `mounts`.
+//!
+//! `values` holds the node, its placeholders, and the `site`: the run's directories and addresses.
 
 use super::ASSERTIONS_DIR;
 use super::description::{Placeholders, SHARED, Site};
@@ -10,12 +12,12 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::PathBuf;
 
-/// The file that shows that the command of a `one_shot` node has succeeded. It is in the node's
-/// directory as the container sees it.
+/// The file that shows that the command of a `one_shot` node, a job that runs once, has succeeded.
+/// It is in the node's directory as the container sees it.
 pub(super) const FINISHED: &str = "finished";
 
-/// Returns the container in which a task of a node runs, if the node has one. `joins` is true to
-/// enter the running container instead of starting it.
+/// Returns the container in which the commands of a node run, if the node has one. `joins` is true
+/// to enter the running container instead of starting it.
 pub(super) fn of(values: &Placeholders<'_>, joins: bool) -> Option<Container> {
     let site = values.site;
     let home = values.home();
@@ -23,6 +25,7 @@ pub(super) fn of(values: &Placeholders<'_>, joins: bool) -> Option<Container> {
     let image = values.description.unpacked_image(role)?.to_owned();
 
     let shared = site.run_dir.join(SHARED);
+    // These directories of the run have the same paths inside the container as outside.
     let run_directories = [
         site.dir.clone(),
         shared.clone(),
@@ -39,6 +42,7 @@ pub(super) fn of(values: &Placeholders<'_>, joins: bool) -> Option<Container> {
         .map(|path| (path.clone(), path))
         .chain(declared);
 
+    // A container may write only to the shared directory and to its node's own.
     let is_writable =
         |(_, source): &(PathBuf, PathBuf)| source.starts_with(&shared) || source.starts_with(&home);
     let (writable, mounts): (BTreeMap<_, _>, _) = all.partition(is_writable);
@@ -53,6 +57,8 @@ pub(super) fn of(values: &Placeholders<'_>, joins: bool) -> Option<Container> {
         hosts: hosts(values),
         user: role.user.clone(),
         workdir: role.workdir.clone(),
+        // A command runs without the image's `ENTRYPOINT` and `CMD`. `Launch::of_node` changes both
+        // for the node's main process.
         entrypoint: Some(Vec::new()),
         inherits_command: false,
         volumes: role.volumes.clone(),
@@ -66,7 +72,8 @@ pub(super) fn of(values: &Placeholders<'_>, joins: bool) -> Option<Container> {
     })
 }
 
-/// Returns the location of the volume `ROLE:PATH`, as a directory and a path inside it.
+/// Returns the location of the volume `ROLE:PATH` of the role's first node, as a directory and a
+/// path inside it. The volume is in the shared directory, or else on that node's disk.
 fn volume_of(values: &Placeholders<'_>, source: &str) -> Option<(PathBuf, PathBuf)> {
     let site = values.site;
     let (role, path) = source.split_once(':')?;

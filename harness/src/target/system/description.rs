@@ -5,6 +5,9 @@
 //!
 //! `keys.rs` declares the keys, and `validation.rs` checks their values. This file has the queries
 //! that the rest of the harness uses.
+//!
+//! A role is a kind of node, with its own command and count. A group is a set of roles that
+//! replicate together. A template is a string with placeholders such as `{ip}`.
 
 /// Returns a `SystemError` with the formatted message from the enclosing function.
 macro_rules! bail {
@@ -68,8 +71,10 @@ const FILE: &str = "target.toml";
 /// The default size of a cluster without roles.
 const UNIFORM_COUNT: u32 = 5;
 
+/// Renamed keys, each with its old and its new name. Both are accepted.
 const SIDECARS: Alias = Alias::new("beside", "sidecars");
 const MIN_NODES: Alias = Alias::new("nodes", "min_nodes");
+/// The keys that error messages do not suggest: old names, and keys that only stored plans need.
 const HIDDEN_KEYS: HiddenKeys = HiddenKeys {
     aliases: &[
         SIDECARS,
@@ -93,7 +98,8 @@ impl<'de> Deserialize<'de> for Description {
         let table = HIDDEN_KEYS.resolve(deserializer, &mut spellings);
         let mut description = Description::deserialize(table)?;
 
-        // A description that uses any newer key gets the newer client protocol.
+        // A file that sets no client protocol gets version 2 if it uses any of the newer keys. A
+        // file with only older keys may have a client that knows only version 1.
         let has_new_timing_key = description.merge_timing()?;
         let has_new_key = has_new_timing_key
             || description.needs_plan()
@@ -189,6 +195,8 @@ impl Description {
                 self.unsupported_faults.entry(class).or_insert(reason);
             }
         }
+        // With roles, `own_host` would default to true, but it applies only to nodes that ordeal
+        // starts.
         self.own_host.get_or_insert(false);
     }
 
@@ -357,7 +365,8 @@ impl Description {
         }
     }
 
-    /// Returns true if `group` has only `one_shot` roles, which finish before the first fault.
+    /// Returns true if `group` has only jobs (`one_shot` roles), which finish before the first
+    /// fault.
     pub(crate) fn is_idle(&self, group: &str) -> bool {
         let is_member = |role: &Role| role.group_name() == group;
         self.roles()
@@ -405,6 +414,7 @@ impl Description {
             || self.first_prepare.is_some()
             || self.roles().iter().any(Role::reports_events)
             || self.lists.values().any(NodeList::omits_self);
+        // Three nodes are the smallest cluster that keeps a majority without one of them.
         let needed = match (self.roles.is_empty(), needs_peers) {
             (true, false) => 1,
             (true, true) => 3,
@@ -449,8 +459,8 @@ impl Description {
         self.has_images() || self.own_host.unwrap_or(!self.roles.is_empty())
     }
 
-    /// Returns the faults under which the target guarantees service, if every role declares how
-    /// many nodes it needs.
+    /// Returns the kind of partitions under which the target guarantees service. Returns `None`
+    /// unless every role declares, in `available`, how many nodes it needs.
     pub(crate) fn demand(&self) -> Option<Demand> {
         let mut roles = self.roles().into_iter();
         let is_declared = roles.all(|role| role.available.is_some() || role.one_shot);
@@ -461,7 +471,8 @@ impl Description {
         })
     }
 
-    /// Returns true if the description has keys that the public `Target` trait cannot express.
+    /// Returns true if the description has keys that the public `Target` trait cannot express. It
+    /// can then run only as the `target.toml` of a plan, and not as a target in Rust.
     pub(super) fn needs_plan(&self) -> bool {
         let commands = [&self.ready, &self.recover, &self.join, &self.upgrade];
         commands.iter().any(|command| command.is_some())
@@ -508,7 +519,8 @@ impl Description {
         commands
     }
 
-    /// Returns the list that the argument `arg` consists of, if that list has `split`.
+    /// Returns the list whose placeholder is all of `arg`, if that list has `split`, which turns
+    /// each of its entries into a separate argument.
     fn split_list(&self, arg: &str) -> Option<&NodeList> {
         let list = self.lists.get(arg.strip_prefix('{')?.strip_suffix('}')?)?;
         list.is_split().then_some(list)

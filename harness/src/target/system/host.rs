@@ -1,4 +1,7 @@
 //! Gives the calling process a node's own host name, temporary directories and user.
+//!
+//! All nodes run on one machine. Without this, they would collide on fixed paths such as a socket
+//! in `/tmp`.
 
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use nix::sched::{CloneFlags, unshare};
@@ -21,7 +24,8 @@ pub(crate) const SHARED_MEMORY: &str = "shm";
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub(super) struct Host {
     pub(super) name: String,
-    /// The entries of the machine's temporary directories that stay visible.
+    /// The entries of the machine's temporary directories that stay visible, because the node's
+    /// commands refer to them.
     pub(super) visible: BTreeSet<PathBuf>,
     /// The data directories of the other nodes.
     pub(super) other_disks: Vec<PathBuf>,
@@ -59,12 +63,13 @@ impl Host {
         sethostname(&self.name)?;
 
         for disk in &self.other_disks {
-            // This copy of a mount would keep its disk alive through a power loss. The call fails
-            // if the directory is not a mount point.
+            // The new namespace has a copy of each other node's mount, which would keep that disk
+            // alive through a power loss. The call fails harmlessly if the directory is not a mount
+            // point.
             let _ = umount2(disk, MntFlags::MNT_DETACH);
         }
 
-        // Open every source first, because the first mount may hide it.
+        // Open all sources before mounting any, because the new `/tmp` may hide them.
         let mut mounts = Vec::new();
         for (directory, name) in PRIVATE {
             if !Path::new(directory).is_dir() {
@@ -86,8 +91,9 @@ impl Host {
     }
 }
 
-/// Mounts the node's `/dev/shm` in the run's namespace, where it survives restarts. It needs its
-/// own device: MariaDB takes any file on that device for persistent memory, and maps its redo log.
+/// Mounts a tmpfs for the node's `/dev/shm` in the run's namespace, where it survives restarts. A
+/// directory next to the data would not do: MariaDB treats every file on the same device as
+/// `/dev/shm` as persistent memory, and would then memory-map its redo log.
 fn mount_shared_memory(home: &Path) -> io::Result<()> {
     let directory = home.join(SHARED_MEMORY);
     fs::create_dir_all(&directory)?;
@@ -151,7 +157,8 @@ pub(super) fn become_user(user: &str) -> io::Result<()> {
     let real_uid = geteuid();
     let real_gid = getegid();
 
-    // A run without namespaces cannot change its user, which suffices unless that is root.
+    // Only the processes of a run without namespaces have a mark. Such a run cannot change its
+    // user. Servers usually just refuse to run as root, so any other user is accepted.
     if Mark::of_process(getpid().as_raw()).is_some() {
         let advice = "without namespaces, start ordeal as a user other than root";
         return if real_uid.is_root() && uid != 0 {

@@ -46,6 +46,7 @@ pub(super) fn first_missing(system: &System) -> Option<String> {
 
 /// Returns an error message if `program`, which the command `key` runs, is not installed.
 fn missing_executable(system: &System, key: &str, program: &str) -> Option<String> {
+    // These paths are in the run directory, which does not exist yet.
     let is_own_file = ["{dir}/", "{home}/", "{data}/", "{shared}/"]
         .iter()
         .any(|prefix| program.starts_with(prefix));

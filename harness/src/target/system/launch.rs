@@ -5,9 +5,11 @@
 //!                                                                    └▶ supervise its processes
 //! ```
 //!
-//! The launcher stays as a supervisor if the node has sidecars, needs custom stop handling or runs
-//! in a container. It then forwards a stop signal to the main process, and stops all other
-//! processes once one has exited.
+//! This process, the launcher, stays as a supervisor if the node has sidecars (further processes),
+//! needs custom stop handling or runs in a container. It then forwards a stop signal to the main
+//! process, and stops all other processes once one has exited.
+//!
+//! The launcher also runs tasks: single commands in a node's environment, such as admin commands.
 
 mod children;
 mod supervisor;
@@ -38,24 +40,30 @@ const PREPARED: &str = "prepared";
 /// The instructions for starting one node, with all placeholders expanded.
 #[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Launch {
+    /// The data directory, which is on the node's disk.
     data: PathBuf,
+    /// The node's directory, which contains `data`.
     home: PathBuf,
     env: BTreeMap<String, String>,
+    /// The node's own host name and temporary directories, if it has them.
     host: Option<Host>,
     user: Option<String>,
     container: Option<Container>,
     kind: Kind,
+    /// The commands that initialize an empty data directory.
     prepare: Vec<Vec<String>>,
-    /// See [`Start::is_returning`].
+    /// Whether the node has run before as part of an existing cluster.
     #[serde(default)]
     is_returning: bool,
+    /// The contents of the configuration files, by path.
     config: BTreeMap<PathBuf, String>,
     /// The name and command line of each process. The main process is first.
     programs: Vec<(String, Vec<String>)>,
     stop_signal: StopSignal,
     stop_codes: Vec<i32>,
     has_test_commands: bool,
-    /// The launcher's pid in the sandbox. In a container, every start would have the same one.
+    /// The launcher's pid outside any container, which makes the names of its report files unique.
+    /// Inside a container, every start would have the same pid.
     #[serde(skip)]
     pid: u32,
     /// The settings of the image, once the launcher is in its container.
@@ -162,7 +170,8 @@ impl Launch {
             None => command.env("PATH", search_path()).current_dir(&self.home),
         };
         if self.host.is_some() {
-            // The nodes would share this directory instead of using their own `/tmp`.
+            // With an inherited `TMPDIR`, the nodes would share it instead of using their own
+            // `/tmp`.
             command.env_remove("TMPDIR");
         }
         command.args(&args[1..]).envs(&self.env);
@@ -193,7 +202,8 @@ impl Launch {
     fn begin_preparation(&self) -> io::Result<Option<File>> {
         fs::create_dir_all(&self.data)?;
         let marker = self.home.join(PREPARED);
-        // If `first_prepare` is empty, the first node restarts with data, but without a marker.
+        // A missing marker means that `prepare` never ran here. A returning node may still have
+        // valid data: a first node whose `first_prepare` is empty creates its data itself.
         let is_complete = || {
             marker
                 .metadata()
@@ -229,8 +239,9 @@ impl Launch {
             return Ok(());
         }
 
-        // This becomes the last line of the log. With the arguments, or a word such as "failed",
-        // it would be quoted as the cause of the exit instead of the command's own error.
+        // ordeal quotes the log line that looks most like an error as the cause of an exit. That
+        // should be the command's own error, so this message omits the arguments and words such as
+        // "failed".
         let message = format!("{kind} (`{}`) ended with {status}", args[0]);
         Err(io::Error::other(message))
     }
@@ -284,6 +295,7 @@ impl Launch {
             ));
         }
 
+        // Report any command that would redirect its SDK assertions away from the run.
         let programs = self.programs.iter().map(|(_, args)| args);
         for command in programs.chain(&self.prepare).map(|args| self.command(args)) {
             self.reporting().inspect(&command, self.has_test_commands)?;
@@ -301,6 +313,7 @@ impl Launch {
             ([(_, args), ..], Kind::OneShot) => self.run_once(args),
             ([(_, args)], kind) if kind == Kind::Task || !needs_supervisor => {
                 supervised_signals().thread_unblock()?;
+                // `exec` replaces this process, and returns only if that fails.
                 Err(spawn_error(args, &self.command(args).exec()))
             }
             _ => supervisor::supervise(&self),
@@ -309,9 +322,12 @@ impl Launch {
 
     /// Applies the settings of `image`, whose container this process has entered.
     fn adopt_image(&mut self, image: Process) -> io::Result<()> {
+        // Put the image's `ENTRYPOINT`, and possibly its `CMD`, before the main process's
+        // arguments.
         self.programs[0].1.splice(..0, image.prefix.clone());
         self.inside = Some(image);
 
+        // The image's own copy of this Antithesis library was moved away, so this one is mounted.
         if Path::new(VOIDSTAR).is_file() {
             let message = format!(
                 "a mount provides {VOIDSTAR}, which would receive all assertions; mount the file \
@@ -334,7 +350,10 @@ impl Launch {
     }
 }
 
-/// Returns the host of a node. All commands of a run see the same entries of the machine's `/tmp`.
+/// Returns the host name and the private directories of a node.
+///
+/// The node's own `/tmp` hides the machine's, except for the entries that the run mentions. All
+/// templates of the description are searched for those, so that every command sees the same ones.
 fn host_of(values: &Placeholders<'_>) -> Host {
     let site = values.site;
     let description = values.description;

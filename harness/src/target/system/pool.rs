@@ -2,6 +2,9 @@
 //!
 //! A worker discards its client after each failure. Without the pool, a run would spend most of its
 //! time starting interpreters.
+//!
+//! A program has one slot for each request that it can handle concurrently. A worker's client
+//! occupies one slot.
 
 use super::description::ClientProgram;
 use super::program::{ClientOutput, Program, ProtocolViolation};
@@ -25,6 +28,7 @@ use tokio::time::error::Elapsed;
 pub(super) struct Pool {
     client: ClientProgram,
     programs: Mutex<BTreeMap<Route, Vec<PooledProgram>>>,
+    /// The first violation of the client protocol by any program.
     violation: ProtocolViolation,
     proven: ProvenOperations,
     pub(super) log: ClientOutput,
@@ -40,7 +44,8 @@ impl std::panic::UnwindSafe for Pool {}
 /// The network namespace in which a program runs, and the node to which it sends requests.
 type Route = (Option<PathBuf>, SocketAddr);
 
-/// The names of the operations for which some program has returned a result of the right form.
+/// The names of the operations for which some program has returned a well-formed result, and has
+/// thereby shown that it implements them correctly.
 type ProvenOperations = Arc<Mutex<BTreeSet<&'static str>>>;
 
 /// A program and its reference count: the pool and each user hold one clone of `users`.
@@ -53,6 +58,7 @@ struct PooledProgram {
 }
 
 impl PooledProgram {
+    /// Returns true if the program failed to start, or has stopped.
     fn has_ended(&self) -> bool {
         let started = self.program.get();
         started.is_some_and(|program| program.as_ref().map_or(true, Program::has_ended))
@@ -153,7 +159,7 @@ pub(super) struct PooledClient {
     proven: ProvenOperations,
     /// The node that the most recent response named.
     responder: Option<IpAddr>,
-    /// The shard that it named.
+    /// The shard that the most recent response named.
     shard: Option<String>,
     context: RequestContext,
 }
@@ -183,9 +189,9 @@ impl PooledClient {
 
     /// Returns the reply to `operation` that `response` contains.
     ///
-    /// A client that has once returned a proper result for an operation knows its form. A later
-    /// result of another form may be the server's reply to another request, so it is recorded for
-    /// the verdict.
+    /// A malformed result is normally a bug of the client. But if the client has returned a
+    /// well-formed one for this operation before, the server may have answered another request. The
+    /// operation then becomes indeterminate, with an error code that the checks examine.
     ///
     /// # Errors
     /// If the client has violated the protocol.
@@ -195,11 +201,12 @@ impl PooledClient {
         response: ProgramResponse,
     ) -> Result<Reply, String> {
         self.responder = response.responder(&self.cluster)?;
+        // The results of a custom workload may have any form.
         if self.context.is_custom {
             return Ok(response.reply);
         }
 
-        // Only the client chooses the notation of numbers.
+        // A number in the wrong notation, such as a string, is always the client's own mistake.
         let result = response.reply.outcome.ok();
         let has_result = result.is_some();
         let may_be_from_server =

@@ -26,7 +26,8 @@ use tokio::time::{Instant, sleep_until};
 
 /// The time after a request's timeout at which a program that has not responded is considered hung.
 const GRACE_PERIOD: Duration = Duration::from_secs(10);
-/// A program that is computing or waiting for a CPU gets up to this much more time, in steps.
+/// An overdue program that is computing or waiting for a CPU gets up to this much more time. It is
+/// examined again after each [`EXTENSION_STEP`].
 const EXTENSION_MAX: Duration = Duration::from_secs(90);
 const EXTENSION_STEP: Duration = Duration::from_secs(1);
 
@@ -53,7 +54,8 @@ impl ProtocolViolation {
     }
 }
 
-/// The places to which client programs report, which are known once the run begins.
+/// The file for the stderr of client programs, and the nodes' directories, which receive their SDK
+/// assertions. Both are set when the run begins.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ClientOutput(Arc<OnceLock<(PathBuf, Homes)>>);
 
@@ -67,13 +69,14 @@ impl ClientOutput {
         let _ = self.0.set((stderr, homes));
     }
 
+    /// Opens the file for stderr, in order to append to it.
     fn open(&self) -> Option<File> {
         let (path, _) = self.0.get()?;
         OpenOptions::new().append(true).create(true).open(path).ok()
     }
 
-    /// Makes the assertions of `command` count as those of `node`. Any other address, such as a
-    /// relay's, stands for n1.
+    /// Directs the SDK assertions of `command` to the directory of `node`. If no node has that
+    /// address, as with a relay, they go to that of n1.
     fn connect(&self, command: &mut Command, node: SocketAddr) -> io::Result<()> {
         let homes = self.0.get().map_or(&[][..], |(_, homes)| homes);
         let own = homes.iter().find(|(ip, _)| node.ip() == *ip);
@@ -197,6 +200,7 @@ impl Program {
 
     /// Records a protocol violation, which ends the run: the result does not fit `request`.
     pub(super) fn report_invalid_result(&self, request: &ProgramRequest, problem: &str) {
+        // The line is only for the message, so its ID and timeout are dummies.
         let line = request.encode(0, Duration::ZERO);
         let line = line.trim_end();
         self.violation.record(format!(
@@ -227,9 +231,10 @@ struct ProgramTask {
 }
 
 impl ProgramTask {
+    /// Forwards requests and responses until the program fails or all its handles are dropped.
     async fn run(mut self, mut requests: mpsc::UnboundedReceiver<QueuedRequest>) {
         let mut extended_until = Instant::now();
-        // The deadline after which the program was last seen idle.
+        // The missed deadline, if the program was idle at the previous look after missing it.
         let mut idle_after = None;
         loop {
             self.count_sender.send_replace(self.pending.len());
@@ -253,7 +258,8 @@ impl ProgramTask {
                     if deadline.elapsed() >= EXTENSION_MAX || idle_after == Some(deadline) {
                         return self.report_hang().await;
                     }
-                    // A program that has just responded is idle too, so it gets one more step.
+                    // An idle program may have responded a moment ago, so it counts as hung only if
+                    // the same request is still pending after one more step.
                     idle_after = (!self.process.is_busy()).then_some(deadline);
                     extended_until = Instant::now() + EXTENSION_STEP;
                 }

@@ -1,11 +1,13 @@
-//! Connects the SDK assertions and sanitizer reports of a program to the run.
+//! Ensures that a run receives the assertions and the sanitizer reports of a program.
 //!
-//! A description or an image may name other files for them, which the run would never read. Such
-//! variables are overridden. A command line or a shell script that changes them is reported as an
-//! error instead. The search is textual, so it misses changes that other programs make.
+//! A program that uses an Antithesis SDK writes its assertions to the file that an environment
+//! variable names. A description or an image may set such variables to files that the run would
+//! never read, so this module overrides them. A command line or a shell script can still change
+//! them later, which is called a diversion here and is reported as an error. The search for
+//! diversions is textual, so it misses those that other programs make.
 //!
-//! An SDK truncates its output file when it starts, so programs share a special file that keeps
-//! every write. Other files in the output directory are read too, but cannot be shared.
+//! An SDK truncates its output file when it starts. Programs therefore share a FUSE file that keeps
+//! every write, or else each gets a file of its own.
 
 use regex_lite::Regex;
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,6 +24,7 @@ pub(crate) const ASSERTIONS_DIR: &str = "assertions";
 /// The entry of that directory that all SDK programs can share, if the run could mount it.
 pub(crate) const SDK_OUTPUT: &str = ".sdk";
 
+/// The variables that name an SDK's output file and its output directory.
 const SDK_VARIABLES: [&str; 2] = ["ANTITHESIS_SDK_LOCAL_OUTPUT", "ANTITHESIS_OUTPUT_DIR"];
 /// The variables whose option `log_path` moves reports from stderr to a file.
 const SANITIZER_VARIABLES: [&str; 7] = [
@@ -42,7 +45,7 @@ const SCRIPTS_MAX: usize = 32;
 pub(super) struct Reporting {
     /// The node's [`ASSERTIONS_DIR`].
     pub(super) directory: PathBuf,
-    /// A number that is unique among the processes that start the node's programs.
+    /// The pid of the process that starts the programs. It keeps the names of its files unique.
     pub(super) starter: u32,
 }
 
@@ -79,6 +82,7 @@ impl Reporting {
             if let Some(mut value) = value
                 && value.to_string_lossy().contains("log_path")
             {
+                // A later option overrides an earlier one.
                 value.push(" log_path=stderr");
                 command.env(name, value);
             }
@@ -147,7 +151,8 @@ fn scripts(command: &Command, line: &str) -> BTreeMap<PathBuf, String> {
             continue;
         };
 
-        // The directory is usually a variable, so look for each name next to this script.
+        // A script usually names another as `$DIR/other.sh`. The variable's value is unknown, so
+        // look for each file name next to this script.
         let named =
             words(&text).filter(|word| word.contains('/') || has_sh_extension(Path::new(word)));
         for named in BTreeSet::from_iter(named.map(Path::new)) {
@@ -174,7 +179,8 @@ fn has_sh_extension(path: &Path) -> bool {
 /// Returns the text of the file `path` if it is a shell script.
 fn read_script(path: &Path) -> Option<String> {
     let metadata = fs::metadata(path).ok().filter(fs::Metadata::is_file)?;
-    // Reading a data file could make the launcher hit a disk fault.
+    // Only possible scripts are opened. Reading a data file could trigger a disk fault that was
+    // meant for the node.
     let may_be_script = has_sh_extension(path) || metadata.permissions().mode() & 0o111 != 0;
     if !may_be_script {
         return None;
@@ -196,10 +202,24 @@ fn read_script(path: &Path) -> Option<String> {
     Some(String::from_utf8_lossy(&bytes).into_owned())
 }
 
+fn pattern(text: &str) -> Regex {
+    Regex::new(text).expect("the pattern is valid")
+}
+
+/// Returns true if `value` starts with a variable that `script` derives from one of the SDK's, as
+/// `$OUT/a.jsonl` does after `OUT=$ANTITHESIS_OUTPUT_DIR`.
+fn is_alias(value: &str, script: &str) -> bool {
+    let variable = pattern(r"^\$\{?(\w+)");
+    let Some(groups) = variable.captures(value) else {
+        return false;
+    };
+    let name = &groups[1];
+    pattern(&format!(r"\b{name}=\S*ANTITHESIS_")).is_match(script)
+}
+
 /// Returns the statement of the shell script `text` that removes one of [`SDK_VARIABLES`], or sets
 /// it to a path outside `directory`. Clearing the whole environment counts only if `needs_sdk`.
 fn diversion<'a>(text: &'a str, directory: &str, needs_sdk: bool) -> Option<&'a str> {
-    let pattern = |text: &str| Regex::new(text).expect("the pattern is valid");
     let lines = text
         .lines()
         .filter(|line| !line.trim_start().starts_with('#'));
@@ -208,6 +228,7 @@ fn diversion<'a>(text: &'a str, directory: &str, needs_sdk: bool) -> Option<&'a 
         .map(str::trim);
     let statements = statements.filter(|statement| !statement.starts_with("echo "));
 
+    // `env -i` and `exec -c` clear the environment, unless the statement passes the variables on.
     let clears = pattern(r"\b(env +(-i|-|--ignore-environment)|exec +-c) ");
     let is_cleared = |statement: &&str| {
         needs_sdk && clears.is_match(statement) && !statement.contains("ANTITHESIS_")
@@ -217,22 +238,14 @@ fn diversion<'a>(text: &'a str, directory: &str, needs_sdk: bool) -> Option<&'a 
         return cleared;
     }
 
-    // Another variable is an alias of the directory only if the script derives it from ordeal's.
-    let variable = pattern(r"^\$\{?(\w+)");
-    let is_alias = |value: &str| {
-        let assigned = |name: &str| pattern(&format!(r"\b{name}=\S*ANTITHESIS_")).is_match(text);
-        variable
-            .captures(value)
-            .is_some_and(|groups| assigned(&groups[1]))
-    };
-
     SDK_VARIABLES.into_iter().find_map(|name| {
+        // These match `unset NAME` or `env -u NAME`, and `NAME=VALUE`.
         let removes = pattern(&format!(r"(\bunset .*| -u ?| --unset[ =]){name}\b"));
         let assigns = pattern(&format!(r#"(?:^|[\s'"(]){name}=['"]?([^\s'"]*)"#));
-        // A script that tests the variable provides only a default.
+        // A script that tests the variable, as in `[ -z "$NAME" ]`, provides only a default.
         let is_tested = pattern(&format!(r#"-[nz] +"?\$\{{?{name}"#)).is_match(text);
         let is_foreign =
-            |value: &str| !is_tested && !is_alias(value) && !value.starts_with(directory);
+            |value: &str| !is_tested && !is_alias(value, text) && !value.starts_with(directory);
         statements.clone().find(|statement| {
             let value = assigns.captures(statement);
             // For example, `ANTITHESIS_SDK_LOCAL_OUTPUT=$ANTITHESIS_OUTPUT_DIR/sdk.jsonl`.

@@ -10,11 +10,13 @@ use std::time::Duration;
 /// A request to a client program, without its ID and timeout. The fields are those of a history.
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct ProgramRequest {
+    /// The name of the operation, such as `read`.
     f: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     key: Option<Value>,
     #[serde(skip_serializing_if = "Option::is_none")]
     value: Option<Value>,
+    /// The shard that the request concerns.
     #[serde(skip_serializing_if = "Option::is_none")]
     group: Option<String>,
     #[serde(skip)]

@@ -1,4 +1,7 @@
 //! Responses of a client program: parsing, and validation against the request.
+//!
+//! The checkers work on integers. A large value is a long string that a client stores in place of
+//! an integer, and that encodes it. A foreign value is one that no client can have written.
 
 use crate::target::{Outcome, Reply};
 use ordeal_nemesis::Node;
@@ -6,7 +9,7 @@ use ordeal_workloads::Request;
 use ordeal_workloads::internal::placeholder_note;
 use ordeal_workloads::large_value;
 use ordeal_workloads::request::find_malformed_number;
-use serde_json::Value;
+use serde_json::{Map, Value};
 use std::net::{IpAddr, Ipv4Addr};
 
 /// The number of characters that are kept of a value that no client wrote.
@@ -46,6 +49,7 @@ impl ProgramResponse {
         let id = number("id")?;
         let term = number("term")?;
         let log_index = number("index")?;
+        // The elements that an indeterminate dequeue may have removed.
         let taken = fields.remove("taken");
         let node = match fields.remove("node") {
             None | Some(Value::Null) => None,
@@ -66,25 +70,8 @@ impl ProgramResponse {
             Some(Value::Bool(is_declined)) => is_declined,
             Some(other) => return Err(format!("`declined` must be true or false, got {other}")),
         };
-        let mut outcomes = fields.into_iter();
-        let expected = "expected exactly one of the fields `ok`, `fail` and `info`";
-        let (Some((name, value)), None) = (outcomes.next(), outcomes.next()) else {
-            return Err(expected.to_owned());
-        };
-        let reason = |value: Value| match value {
-            Value::String(reason) => reason,
-            other => other.to_string(),
-        };
-        let mut reply = match name.as_str() {
-            "fail" if is_declined => Reply::declined(reason(value)),
-            "ok" | "info" if is_declined => {
-                return Err("`declined` is allowed only together with `fail`".to_owned());
-            }
-            "ok" => Reply::ok(value),
-            "fail" => Reply::fail("FAIL", reason(value)),
-            "info" => Reply::info("INFO", reason(value)),
-            other => return Err(format!("unknown field `{other}`; {expected}")),
-        };
+
+        let mut reply = parse_outcome(fields, is_declined)?;
         if taken.is_some() && !reply.outcome.is_info() {
             return Err("`taken` is allowed only together with `info`".to_owned());
         }
@@ -156,6 +143,30 @@ impl ProgramResponse {
     }
 }
 
+/// Converts the `fields` of a response that remain once the optional ones are removed. There must
+/// be exactly one. `is_declined` marks a failure that a working node chose, such as a held lock.
+fn parse_outcome(fields: Map<String, Value>, is_declined: bool) -> Result<Reply, String> {
+    let mut outcomes = fields.into_iter();
+    let expected = "expected exactly one of the fields `ok`, `fail` and `info`";
+    let (Some((name, value)), None) = (outcomes.next(), outcomes.next()) else {
+        return Err(expected.to_owned());
+    };
+    let reason = |value: Value| match value {
+        Value::String(reason) => reason,
+        other => other.to_string(),
+    };
+    match name.as_str() {
+        "fail" if is_declined => Ok(Reply::declined(reason(value))),
+        "ok" | "info" if is_declined => {
+            Err("`declined` is allowed only together with `fail`".to_owned())
+        }
+        "ok" => Ok(Reply::ok(value)),
+        "fail" => Ok(Reply::fail("FAIL", reason(value))),
+        "info" => Ok(Reply::info("INFO", reason(value))),
+        other => Err(format!("unknown field `{other}`; {expected}")),
+    }
+}
+
 /// Returns the node of `cluster` that has the name, IP address or `ip:port` `text`, which is from
 /// the response's `field`.
 pub(super) fn find_node(cluster: &[Ipv4Addr], field: &str, text: &str) -> Result<Node, String> {
@@ -194,6 +205,7 @@ fn normalize_register_or_set_result(
         ("read", value) => std::slice::from_mut(value),
         ("read-set", Value::Array(elements)) => elements.as_mut_slice(),
         ("read-set", other) => return Err(format!("read-set must return a list, got {other}")),
+        // A write has no result, so anything that the client returned is discarded.
         (_, ignored) => {
             *ignored = Value::Null;
             return Ok(());

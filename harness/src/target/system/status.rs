@@ -15,9 +15,10 @@ use std::time::SystemTime;
 pub(super) struct StatusFormat {
     /// Whether a status without `is_leader` means that the node is not serving.
     pub(super) reports_leader: bool,
-    /// Whether the status has `groups`, each with its own `is_leader`.
+    /// Whether the status has `groups`: the node's shards, each with its own `is_leader`.
     pub(super) has_shards: bool,
-    /// Whether the fields of protocol 2 are read. An older client may use their names otherwise.
+    /// Whether the fields of client protocol 2 are read. A client of protocol 1 may use their names
+    /// for something else.
     pub(super) has_details: bool,
     /// Whether the fields of the membership are read. A target that changes its members needs them
     /// in either protocol.
@@ -38,15 +39,15 @@ impl StatusFormat {
         let fields = result.as_object().unwrap_or(&empty);
         // `leads` is the old name. It takes precedence, because an old client may use `is_leader`
         // for something else.
-        let claim = ["leads", "is_leader"]
+        let claims_leadership = ["leads", "is_leader"]
             .iter()
             .find_map(|name| fields.get(*name)?.as_bool());
         let shards = self.has_shards.then(|| self.shards(fields)).transpose()?;
-        let leads_any = shards
+        let leads_a_shard = shards
             .as_ref()
             .map(|shards| shards.values().any(|replica| replica.leads));
 
-        let role = match leads_any.or(claim) {
+        let role = match leads_a_shard.or(claims_leadership) {
             _ if !self.reports_leader => "up",
             Some(true) => "leader",
             Some(false) => "follower",
@@ -75,6 +76,7 @@ impl StatusFormat {
         Ok(Some(status))
     }
 
+    /// Reads the node's replica of each shard from the field `groups`.
     fn shards(&self, fields: &Map<String, Value>) -> Result<BTreeMap<String, Replica>, String> {
         let groups: BTreeMap<String, Map<String, Value>> = field(fields, "groups")?
             .ok_or("it has no `groups`; report `{}` for a node that belongs to none")?;
@@ -108,6 +110,7 @@ impl StatusFormat {
         Ok(())
     }
 
+    /// Reads the list of nodes in the field `name`. Each may be a host name or an address.
     fn nodes(
         &self,
         fields: &Map<String, Value>,
@@ -153,6 +156,7 @@ fn read_details(
     Ok(())
 }
 
+/// Deserializes the field `name`. Returns `None` if it is missing or null.
 fn field<T: DeserializeOwned>(
     fields: &Map<String, Value>,
     name: &str,

@@ -1,4 +1,5 @@
-//! Performs a target's lifecycle commands, admin operations and custom faults.
+//! Performs the tasks that a `target.toml` declares for a node: lifecycle commands such as `ready`,
+//! admin operations, and the steps of faults. Each is a command or a request to the client program.
 
 use super::description::{Action, Description, Placeholders, Site};
 use super::launch::Launch;
@@ -21,8 +22,9 @@ use std::os::unix::process::CommandExt;
 use std::process::{Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
-/// An empty file in the run directory of an external cluster. It is the stdin of every command,
-/// with a shared lock, so it stays locked while a command outlives the run.
+/// An empty file in the run directory of an external cluster. Every command gets it as its stdin,
+/// with a shared lock. It thus stays locked until the last command exits, even if the run is
+/// killed, so `ordeal heal` can wait for them.
 pub(crate) const COMMANDS_LOCK: &str = "commands.lock";
 
 /// The exit code with which a command reports that it cannot run at the moment (`EX_TEMPFAIL`).
@@ -100,7 +102,7 @@ impl TaskRun<'_> {
     pub(super) fn run(&self, command: &[String]) -> Result<String, TaskError> {
         let args = self.values.fill_all(command);
         let shown = printable::line(&args.join(" ")).to_string();
-        // The node is down during the recovery step.
+        // `recover` runs while the node is down, so there is no running container to join.
         let joins_container = *self.task != Task::Recover;
         let launch = Launch::of_task(&self.values, args, joins_container);
         let CommandOutput {
@@ -127,11 +129,13 @@ impl TaskRun<'_> {
         match status.and_then(|status| status.code()) {
             Some(0) => Ok(last_line(&stdout).unwrap_or_default()),
             Some(NOT_NOW) => Err(TaskError::Refused(message)),
+            // A `confirm` command exits with 1 if the fault has not had its effect yet.
             Some(1) if is_confirm => Err(TaskError::Refused(message)),
             _ => Err(TaskError::Broken(message)),
         }
     }
 
+    /// Returns the stdin of a command, which is [`COMMANDS_LOCK`] in an external cluster.
     fn stdin(&self) -> io::Result<Stdio> {
         if self.values.description.external.is_none() {
             return Ok(Stdio::null());
@@ -171,6 +175,7 @@ impl TaskRun<'_> {
         let result = match response.ok().flatten() {
             Some(Outcome::Ok(Value::String(text))) => Ok(last_line(&text).unwrap_or_default()),
             Some(Outcome::Ok(_)) => Ok(String::new()),
+            // The client lacks the operation, so the declaration is wrong and a retry cannot help.
             Some(Outcome::Fail(reason)) if reason.0.starts_with("unsupported operation") => Err(
                 TaskError::Broken(format!("the client answered `{f}` with: {}", reason.0)),
             ),
@@ -193,7 +198,7 @@ impl TaskRun<'_> {
         let path = self.values.site.run_dir.join("commands.log");
         let node = self.values.node;
         let entry = format!("--- {} for {node}: {}\n", self.key, text.trim_end());
-        // This log is only diagnostic. The writers of the evidence report a full disk.
+        // The log is only diagnostic, so errors are ignored.
         let file = File::options().append(true).create(true).open(path);
         let _ = file.and_then(|mut file| file.write_all(entry.as_bytes()));
     }
@@ -216,7 +221,8 @@ struct CommandOutput {
 
 /// Runs `launch`, and kills its process group after `timeout`.
 fn execute(launch: &Launch, stdin: Stdio, timeout: Duration) -> io::Result<CommandOutput> {
-    // Unlike a pipe, a file does not have to be closed by processes that the command leaves behind.
+    // The output goes to files in memory. Reading a pipe would block until every background process
+    // that the command started has closed it.
     let create = || memfd_create("output", MFdFlags::MFD_CLOEXEC).map(File::from);
     let stdout = create()?;
     let stderr = create()?;

@@ -6,6 +6,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 pub(super) const MAX_CONCURRENT_REQUESTS: Alias = Alias::new("at_once", "max_concurrent_requests");
 
+/// The renamed keys, each with its old and its new name. Both are read, and plans store the old.
 const HIDDEN_KEYS: HiddenKeys = HiddenKeys {
     aliases: &[
         Alias::new("without", "unsupported"),
@@ -51,6 +52,7 @@ pub(crate) struct ClientProgram {
     /// Whether the client handles `delete` on registers and `remove` on the set.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) deletes: bool,
+    /// The name under which the file has each renamed key.
     #[serde(skip)]
     pub(super) spellings: Spellings,
 }
@@ -88,11 +90,11 @@ impl ClientProgram {
         self.protocol.unwrap_or(Protocol::V1)
     }
 
-    /// Records an inferred version 2 in `protocol`, because a stored plan has only old key names
-    /// and so the version could not be inferred from it again.
+    /// Infers the protocol version if the file sets none: version 2 if it uses any new key name,
+    /// and otherwise version 1. `has_new_key` is true if it uses one outside this table.
     ///
-    /// Without an explicit `protocol`, a description gets version 2 if it uses any new key name.
-    /// `has_new_key` is true if it does so outside this table.
+    /// The result is stored in `protocol`, because a stored plan has only old key names, from which
+    /// version 2 could not be inferred again. Version 1 is stored as `None`.
     pub(super) fn resolve_protocol(&mut self, has_new_key: bool) {
         let has_new_key = has_new_key || self.spellings.has_new_name(HIDDEN_KEYS.aliases);
         let protocol = self.protocol.or(has_new_key.then_some(Protocol::V2));

@@ -27,9 +27,13 @@ const EXPIRY_LIMITS_S: (u64, u64) = (3, 3600);
 pub(crate) struct External {
     /// The nodes, starting with n1.
     pub(crate) nodes: Vec<ExternalNode>,
+    /// The time after which a fault ends by itself unless ordeal renews it. This protects the
+    /// cluster if ordeal is killed.
     expiry: Option<Span>,
+    /// This key and the next each select a built-in set of commands for all classes of faults.
     ssh: Option<Ssh>,
     containers: Option<Containers>,
+    /// This key and the next two hold the user's own commands for one class.
     kill: Option<FaultCommands>,
     pause: Option<FaultCommands>,
     partition: Option<FaultCommands>,
@@ -38,12 +42,15 @@ pub(crate) struct External {
     commands: BTreeMap<FaultClass, FaultCommands>,
 }
 
+/// An entry of `external.nodes`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct ExternalNode {
     /// The host name or IPv4 address at which clients reach the node, and optionally `:PORT`.
     address: String,
+    /// The ssh destination, or the name of the container. The default is the host of `address`.
     host: Option<String>,
+    /// The address from which the node's packets reach the other nodes, if it is not `address`.
     peer_ip: Option<Ipv4Addr>,
     pub(super) role: Option<String>,
 }
@@ -72,6 +79,7 @@ impl FaultCommands {
 }
 
 impl ExternalNode {
+    /// Returns the node's address without its port.
     fn name(&self) -> &str {
         let parts = self.address.split_once(':');
         parts.map_or(&self.address, |(name, _)| name)
@@ -217,6 +225,7 @@ impl External {
             listed.unwrap_or(addresses[index(node)]).to_string()
         };
         let host = |node: Node| self.nodes[index(node)].host().to_owned();
+        // The sources of a partition are the nodes whose packets `node` must drop.
         let sources = |show: &dyn Fn(Node) -> String| {
             Vec::from_iter(step.sources.iter().copied().map(show)).join(",")
         };
@@ -233,7 +242,8 @@ impl External {
             let replace = |text: String, (name, value): &(&str, String)| text.replace(name, value);
             values.iter().fold(text.to_owned(), replace)
         };
-        // The result is still a template, in which `{{` is a literal brace.
+        // Placeholders such as `{host}` are expanded later, so each escaped brace, `{{`, must stay
+        // intact and must not start a placeholder here.
         let expand_arg = |arg: &String| Vec::from_iter(arg.split("{{").map(expand)).join("{{");
         let command = command.iter().map(expand_arg).collect();
         Some((key(step.class, step.action), command))
@@ -287,9 +297,10 @@ fn key(class: FaultClass, action: ExternalAction) -> String {
     format!("external.{class}.{}", action.name())
 }
 
-/// Returns the key prefix of the run in `run_dir`. It is also a valid SQL and nftables identifier.
+/// Returns the prefix that the client puts before every key in the run in `run_dir`, so that it
+/// touches no other data of the cluster. It is also a valid SQL and nftables identifier.
 ///
-/// It does not derive from the seed, because a repeated run needs empty keys too.
+/// It does not derive from the seed, because a run that repeats a seed also needs unused keys.
 pub(crate) fn key_prefix(run_dir: &Path) -> String {
     let mut hasher = DefaultHasher::new();
     (run_dir, nix::unistd::gethostname().ok(), std::process::id()).hash(&mut hasher);

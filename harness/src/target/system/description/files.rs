@@ -1,5 +1,5 @@
 //! The files that a description refers to. A plan embeds small text files, and other files are
-//! copied next to it.
+//! copied next to it. The latter are called programs, because most of them are executables.
 
 use super::super::{DIR, prepare_path, template};
 use super::keys::Description;
@@ -89,6 +89,7 @@ pub(super) fn copy_programs(
         }
 
         let copy = prepare_path(&directory.join(DIR), name)?;
+        // The two paths are equal if the program was already copied to this directory.
         if copy.canonicalize().ok() != program.canonicalize().ok() {
             // An earlier copy may be read-only, so remove it instead of overwriting it.
             confined::remove(&copy)?;
@@ -113,7 +114,8 @@ pub(super) fn resolve_programs(
 ) -> Result<(), UnsafePath> {
     for program in programs.values_mut().filter(|path| path.is_relative()) {
         let path = confined::inside(directory, &*program)?;
-        // Resolve symlinks, because `latest` will soon point to another run.
+        // Resolve symlinks, because the path may lead through `latest`, the link to the newest run,
+        // which the next run changes.
         *program = path.canonicalize().unwrap_or(path);
     }
     Ok(())
@@ -144,7 +146,8 @@ pub(in crate::target::system) fn referenced_files(description: &Description) -> 
     names
 }
 
-/// Expands the options in the file name `name` with every combination of their values.
+/// Returns every file name that `name` can expand to. With the values `a` and `b` for the option
+/// `sync`, `{sync}.conf` yields `a.conf` and `b.conf`.
 fn expand_options(description: &Description, name: &str) -> Vec<String> {
     let is_named = |option: &str| name.contains(&format!("{{{option}}}"));
     let named = description

@@ -1,4 +1,6 @@
 //! The `[groups]` table of a `target.toml`, for systems whose nodes report their shards.
+//!
+//! A shard is a part of the data with its own replicas and leader. The file calls it a group.
 
 use super::values::is_default;
 use ordeal_nemesis::internal::{Electorate, Sharding};
@@ -13,6 +15,7 @@ pub(super) struct Groups {
     role: Option<String>,
     /// The normal number of members of a group. The default is all nodes of the role.
     replicas: Option<NonZeroU16>,
+    /// The nodes that elect the leader of a group.
     #[serde(default, skip_serializing_if = "is_default")]
     elected_by: Electorate,
 }
@@ -22,8 +25,10 @@ impl Groups {
     pub(super) fn sharding(&self, first_role: &str) -> Sharding {
         Sharding {
             role: self.role.as_deref().unwrap_or(first_role).to_owned(),
+            // The maximum means all nodes of the role.
             replicas: self.replicas.map_or(u16::MAX, NonZeroU16::get),
             electorate: self.elected_by,
+            // The shard at which faults aim is selected during the run.
             focus: None,
         }
     }

@@ -1,4 +1,7 @@
 //! Identifies the build of a target: its version, its files and its programs.
+//!
+//! Results are comparable only if they come from the same build. The digest shows whether two
+//! builds differ, and the checksums show in which files.
 
 use super::super::executable::find_executable;
 use super::keys::Description;
@@ -19,7 +22,8 @@ pub(super) fn identify(
 ) -> (Digest, Checksums) {
     let (mut digest, mut files) = identify_own_files(description);
     for (name, path) in installed_files(description, options) {
-        // Any other file may be a log, which changes without the build changing.
+        // Only executables count. Any other file that a command names may be a log, which changes
+        // although the build does not.
         if find_executable(&name).is_some() {
             add_file(&mut digest, &mut files, &name, &path);
         }
@@ -87,6 +91,7 @@ pub(super) fn programs_in_scripts(description: &Description) -> BTreeSet<PathBuf
             .or_else(|| env::var(name).ok())
     };
     let scripts = description.embedded_files.values();
+    // Removing quotes and braces turns `"${HOME}/bin/db"` into `$HOME/bin/db`.
     let scripts = Vec::from_iter(scripts.map(|text| text.replace(['"', '{', '}'], "")));
     let words = BTreeSet::from_iter(scripts.iter().flat_map(|text| words_of(text)));
 
@@ -109,6 +114,7 @@ fn add_file(digest: &mut Digest, files: &mut Checksums, name: &str, path: &Path)
     files.insert(name, checksum);
 }
 
+/// Replaces the placeholders of `options` in `template`, and keeps all others.
 fn with_options(template: &str, options: &BTreeMap<String, String>) -> String {
     let fill = |text: String, (name, value): (&String, &String)| {
         text.replace(&format!("{{{name}}}"), value)

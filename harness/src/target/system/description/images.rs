@@ -16,15 +16,18 @@ pub(super) fn locate(description: &mut Description, directory: &Path) {
         *source = image::locate(source, directory);
     }
 
+    // `image_digests` is keyed by the value of `image`, so its keys must change in the same way.
     let digests = std::mem::take(&mut description.image_digests).into_iter();
     let digests = digests.map(|(source, digest)| (image::locate(&source, directory), digest));
     description.image_digests = digests.collect();
 }
 
-/// Implements [`Description::fetch_images`].
+/// Unpacks the image of each role unless it is cached, and records its digest and its directory.
+/// Also checks that the mounted paths of this machine exist.
 pub(super) fn fetch(description: &mut Description) -> Result<(), SystemError> {
     for role in description.roles() {
         let prefix = role.prefix;
+        // A path with a placeholder is not known until the run begins.
         let is_missing = |source: &&String| {
             source.starts_with('/') && !source.contains('{') && !Path::new(source).exists()
         };
@@ -48,7 +51,7 @@ pub(super) fn fetch(description: &mut Description) -> Result<(), SystemError> {
     Ok(())
 }
 
-/// Implements [`Description::describe_images`].
+/// Lists the images with the start of their digests, if there are any.
 pub(super) fn describe(description: &Description) -> Option<String> {
     let each = description.image_digests.iter().map(|(source, digest)| {
         let name = source.rsplit('/').next().unwrap_or(source);

@@ -32,15 +32,20 @@ declare_role! {
     #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
     #[serde(default, deny_unknown_fields)]
     pub(crate) struct Role {
+        /// The number of nodes.
         pub(super) count: Option<u8>,
         #[serde(skip_serializing_if = "is_default")]
         pub(crate) port: u16,
+        /// Further ports by name. Each name is a placeholder.
         #[serde(skip_serializing_if = "is_default")]
         pub(crate) ports: BTreeMap<String, u16>,
         pub(super) serves_clients: Option<bool>,
+        /// The roles that must be ready before this one starts for the first time.
         #[serde(skip_serializing_if = "is_default")]
         pub(crate) after: Vec<String>,
+        /// How many nodes must be running and connected for the cluster to serve.
         pub(super) available: Option<Available>,
+        /// The replication group. Roles share one if they elect a leader together.
         pub(crate) group: Option<String>,
         pub(super) reports_leader: Option<bool>,
         pub(crate) has_status: Option<bool>,
@@ -50,14 +55,17 @@ declare_role! {
         pub(crate) workdir: Option<String>,
         #[serde(skip_serializing_if = "is_default")]
         pub(crate) volumes: Vec<String>,
+        /// For each volume that starts as a copy, its source as `ROLE:PATH`.
         #[serde(skip_serializing_if = "is_default")]
         pub(crate) volumes_from: BTreeMap<String, String>,
+        /// The paths outside the volumes that hold no data.
         #[serde(skip_serializing_if = "is_default")]
         pub(crate) scratch: Vec<String>,
         #[serde(skip_serializing_if = "is_default")]
         pub(crate) mounts: BTreeMap<String, String>,
         #[serde(skip_serializing_if = "is_default")]
         pub(crate) hostnames: Vec<String>,
+        /// Whether the command is a job that runs once, instead of a server.
         #[serde(skip_serializing_if = "is_default")]
         pub(crate) one_shot: bool,
         /// The command that runs one node.
@@ -65,6 +73,7 @@ declare_role! {
         /// Commands that initialize an empty data directory before the node starts.
         #[serde(skip_serializing_if = "is_default")]
         pub(crate) prepare: Commands,
+        /// The replacement for `prepare` on the first node of the group.
         pub(super) first_prepare: Option<Commands>,
         pub(crate) user: Option<String>,
         /// The signal that makes a node shut down gracefully.
@@ -73,19 +82,26 @@ declare_role! {
         /// Exit codes other than 0 that indicate a graceful shutdown.
         #[serde(skip_serializing_if = "is_default")]
         pub(crate) stop_codes: Vec<i32>,
+        /// A command that succeeds once the node is ready.
         pub(crate) ready: Option<Vec<String>>,
         #[serde(skip_serializing_if = "is_default")]
         pub(crate) bootstrap: Commands,
+        /// Arguments for the node that creates the group.
         #[serde(skip_serializing_if = "is_default")]
         pub(crate) founder_flags: Vec<String>,
+        /// Arguments for the first node of the group, at every start.
         #[serde(skip_serializing_if = "is_default")]
         pub(crate) first_flags: Vec<String>,
+        /// Arguments for all other nodes of the group, at every start.
         #[serde(skip_serializing_if = "is_default")]
         pub(crate) joiner_flags: Vec<String>,
         #[serde(skip_serializing_if = "is_default")]
         pub(crate) start_in_order: bool,
+        /// A command that runs for each node after the whole group was down.
         pub(crate) recover: Option<Vec<String>>,
+        /// The replacement for `command` on a node that a membership change adds.
         pub(crate) join: Option<Vec<String>>,
+        /// The replacement for `command` on an upgraded node.
         pub(crate) upgrade: Option<Vec<String>>,
         #[serde(skip_serializing_if = "is_default")]
         pub(crate) can_downgrade: bool,

@@ -33,13 +33,14 @@ impl Action {
     }
 }
 
+/// The string `"client"`, which makes an action a request to the client program.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Recipient {
     Client,
 }
 
-/// The admin operations of one role.
+/// The `[admin]` table: how each admin operation is performed on the nodes of `role`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Admin {
@@ -60,7 +61,8 @@ pub(crate) struct Admin {
 }
 
 impl Admin {
-    /// Returns an example of each command.
+    /// Returns one command of each variant, in order to enumerate the keys. The arguments are
+    /// dummies.
     pub(super) fn examples() -> [AdminCommand; 9] {
         use AdminCommand::*;
         let node = ordeal_nemesis::Node(1);
@@ -115,7 +117,7 @@ impl Admin {
     }
 }
 
-/// A fault that consists of the target's own commands.
+/// A `[faults.NAME]` table: a fault that the user defines by commands or client requests.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct CustomFault {
@@ -123,9 +125,12 @@ pub(crate) struct CustomFault {
     confirm: Option<Action>,
     pub(super) heal: Option<Action>,
     pub(super) role: Option<String>,
+    /// The nodes that generated schedules choose: one of [`SELECTORS`].
     pub(super) nodes: Option<String>,
+    /// Whether the fault may make the node exit or stop serving.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(super) stops_node: bool,
+    /// Set if this moves or discards data, so that other faults should interrupt it.
     kind: Option<DataOperation>,
 }
 
@@ -164,12 +169,16 @@ impl CustomFault {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Logs {
+    /// A matching line fails the run.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) fail: Vec<String>,
+    /// The exceptions to `fail`.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) ignore: Vec<String>,
+    /// A matching line announces an intended exit, after which the node is started again.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) restart: Vec<String>,
+    /// Patterns whose matches count as coverage, by the name of the event.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) events: BTreeMap<String, String>,
 }

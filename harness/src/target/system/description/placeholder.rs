@@ -1,4 +1,7 @@
 //! The values of placeholders: predefined ones such as `{ip}` and `{data}`, lists, and options.
+//!
+//! A list is an entry of `[lists]`, which expands to one item per node, such as the addresses of
+//! all peers. A spare is a node that is not an initial member, but may be added during the run.
 
 use super::super::template;
 use super::external::{ExternalNode, key_prefix};
@@ -87,6 +90,7 @@ impl Site {
         self.external.get(usize::from(node.0) - 1)
     }
 
+    /// Returns the directory of `node` in the run directory.
     pub(crate) fn home(&self, node: Node) -> PathBuf {
         self.run_dir.join(format!("nodes/{node}"))
     }
@@ -181,18 +185,22 @@ impl<'a> Placeholders<'a> {
             .unwrap_or_else(|| self.predefined(name))
     }
 
+    /// Expands the template of `list` once for each node that it includes.
     fn entries(&self, list: &NodeList) -> Vec<String> {
         let nodes = self.site.nodes().filter(|node| self.is_listed(list, *node));
         let entry = |node| Placeholders { node, ..*self }.fill_predefined(list.entry());
         nodes.map(entry).collect()
     }
 
+    /// Returns true if `list`, as it is expanded for `self.node`, includes `node`.
     fn is_listed(&self, list: &NodeList, node: Node) -> bool {
         if node == self.node && list.omits_self() {
             return false;
         }
 
         let topology = &self.site.topology;
+        // Only the group that receives admin operations can change its members. In any other, the
+        // members are the initial nodes, which have the lowest numbers.
         let is_member = match self.members {
             Some(members) if topology.contains(topology.admin_group(), node) => {
                 members.contains(&node)
@@ -207,6 +215,7 @@ impl<'a> Placeholders<'a> {
         template::fill(text, |name| self.predefined(name))
     }
 
+    /// Returns the value of a placeholder that ordeal defines, or of a named port.
     fn predefined(&self, name: &str) -> String {
         let site = self.site;
         let node = self.node;
@@ -228,6 +237,7 @@ impl<'a> Placeholders<'a> {
                 Placeholders { node, ..*self }.predefined(name.trim_start_matches("first_"))
             }
             "role" => role.name.clone(),
+            // The node's position within its role, starting at 1.
             "index" => {
                 let peers = site
                     .nodes()
@@ -255,7 +265,8 @@ impl<'a> Placeholders<'a> {
             "member" => subjects(&|node| node.to_string()),
             "member_id" => subjects(&|node| node.0.to_string()),
             "member_ip" | "members" => subjects(&|node| site.ip(node).to_string()),
-            // A port of another role is how this node reaches that role.
+            // Any other name is one of `ports`. The node's own role is searched first, and then the
+            // others, so that a node can name the port on which it reaches another role.
             name => {
                 let mut roles = [role].into_iter().chain(&site.roles);
                 roles

@@ -1,4 +1,5 @@
-//! What follows from the keys of one role: its defaults, and the templates among its values.
+//! Queries on a role, which is one kind of node in a `target.toml`: the defaults of its keys, and
+//! its templates, which are the values that may contain placeholders such as `{ip}`.
 
 use super::keys::Role;
 use super::values::{Available, KeyedArgs, Rule};
@@ -26,6 +27,7 @@ impl Role {
         self.count.unwrap_or(DEFAULT_COUNT).into()
     }
 
+    /// Returns how many of the role's nodes the cluster needs in order to serve. A job needs none.
     pub(super) fn availability(&self) -> Availability {
         match self.available {
             None if self.one_shot => Availability::AtLeast(0),

@@ -1,4 +1,7 @@
 //! Lists the commands and the other templates of a description, each with its key in the file.
+//!
+//! A template is a string with placeholders such as `{ip}`. Validation checks these lists, and uses
+//! the keys in its messages.
 
 use super::SIDECARS;
 use super::keys::{Description, Role};
@@ -19,7 +22,8 @@ pub(super) fn commands<'a>(description: &'a Description, roles: &'a [Role]) -> V
         .flat_map(|role| role.templates(sidecars_key).commands);
     let mut commands = Vec::from_iter(of_roles);
     if !description.client.is_absent() {
-        // An error in the client's command is reported right after one in the first node's.
+        // Validation reports the first error in this list. The client's command is second, after
+        // that of the first role.
         let key = "client.command".to_owned();
         let args = &description.client.command;
         commands.insert(1, KeyedArgs { key, args });
@@ -72,10 +76,10 @@ pub(super) fn arguments(description: &Description) -> Vec<Template> {
             .flat_map(|role| role.templates(sidecars_key).flags),
     );
 
-    let mut templates = split(&lists);
+    let mut templates = per_argument(&lists);
     templates.extend(variables("", &description.env));
     for role in &roles {
-        templates.extend(split(&role.templates(sidecars_key).container));
+        templates.extend(per_argument(&role.templates(sidecars_key).container));
         templates.extend(variables(&role.prefix, &role.env));
     }
     templates
@@ -97,7 +101,7 @@ pub(super) fn config_files(description: &Description) -> Vec<Template> {
 }
 
 /// Returns one template for each argument in `lists`.
-fn split(lists: &[KeyedArgs<'_>]) -> Vec<Template> {
+fn per_argument(lists: &[KeyedArgs<'_>]) -> Vec<Template> {
     let mut templates = Vec::new();
     for list in lists {
         templates.extend(list.args.iter().map(|arg| Template {

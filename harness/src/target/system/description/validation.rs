@@ -24,8 +24,8 @@ const PLACEHOLDERS: [&str; 11] = [
 ];
 /// The placeholders that the template of a node list may use.
 const LIST_PLACEHOLDERS: [&str; 6] = ["id", "ip", "port", "node", "data", "home"];
-/// The placeholders of a node that lists may also use. An option or a list of the same name takes
-/// precedence, because released descriptions could define them.
+/// Further placeholders for all templates, including those of lists. They are not reserved: files
+/// for earlier releases may have an option or a list of the same name, which takes precedence.
 const NODE_PLACEHOLDERS: [&str; 3] = ["host", "role", "index"];
 
 /// The upper limit of `client.max_concurrent_requests`.
@@ -40,6 +40,7 @@ pub(super) fn check(description: &Description) -> Result<(), SystemError> {
     check_lists_and_options(description)?;
     check_guarantees(description)?;
     check_templates(description)?;
+    // This checks the paths of configuration files with the default of each option.
     description.resolve_options(&BTreeMap::new()).map(drop)
 }
 
@@ -55,21 +56,10 @@ fn check_values(description: &Description) -> Result<(), SystemError> {
         bail!("workloads must not contain {mix}, which is a mix; list its parts instead: {parts}");
     }
 
-    let has_client = !description.client.is_absent() || !description.workloads.is_empty();
-    if description.test_commands && !description.has_images() {
-        bail!("test_commands: requires `image`");
-    } else if description.test_commands && has_client {
-        bail!("test_commands: remove `workloads` and [client], or this key");
-    } else if !description.test_commands && description.test_template.is_some() {
-        bail!("test_template: requires `test_commands`");
-    } else if !description.test_commands
-        && description.client.is_absent()
-        && needs_client(description)
-    {
-        bail!("client.command must start with an executable; add a [client] table that has one");
-    }
+    check_client_or_test_commands(description)?;
 
-    // A split list may have no entry.
+    // A list with `split` expands to one argument per node, and possibly to none, so it cannot be
+    // the executable.
     let may_be_empty = |arg: &String| arg.is_empty() || description.split_list(arg).is_some();
     for KeyedArgs { key, args } in templates::commands(description, &description.roles()) {
         if args.first().is_none_or(may_be_empty) {
@@ -98,7 +88,25 @@ fn check_values(description: &Description) -> Result<(), SystemError> {
     Ok(())
 }
 
-/// Returns true if even a run without a workload would use the client, or if it lists one.
+/// Checks that the description has a client if it needs one, and no client if the Antithesis test
+/// commands in its images take that place.
+fn check_client_or_test_commands(description: &Description) -> Result<(), SystemError> {
+    if description.test_commands {
+        if !description.has_images() {
+            bail!("test_commands: requires `image`");
+        }
+        if !description.client.is_absent() || !description.workloads.is_empty() {
+            bail!("test_commands: remove `workloads` and [client], or this key");
+        }
+    } else if description.test_template.is_some() {
+        bail!("test_template: requires `test_commands`");
+    } else if description.client.is_absent() && needs_client(description) {
+        bail!("client.command must start with an executable; add a [client] table that has one");
+    }
+    Ok(())
+}
+
+/// Returns true if the description lists a workload, or needs the client for status or setup.
 fn needs_client(description: &Description) -> bool {
     let has_status = description
         .roles()
@@ -238,7 +246,8 @@ pub(super) fn check_config_paths(
     Ok(())
 }
 
-/// Returns the placeholders for the subject of the admin operation or fault command `key`.
+/// Returns the additional placeholders of the command `key`, which name what it acts on: the
+/// members of an admin operation, or the details of a fault in an external cluster.
 fn subject_placeholders(key: &str) -> &'static [&'static str] {
     match key.strip_prefix("admin.") {
         Some("change_members") => &["members"],

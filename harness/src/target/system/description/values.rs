@@ -38,6 +38,8 @@ pub(in crate::target::system) struct KeyedArgs<'a> {
     untagged,
     expecting = "expected \"majority\", \"any\", \"all\" or a number of nodes"
 )]
+/// The value of a role's `available` key: how many of its nodes the cluster needs in order to
+/// serve.
 pub(super) enum Available {
     Rule(Rule),
     Count(u8),
@@ -80,14 +82,17 @@ pub(crate) enum NodeList {
     Separated(SeparatedList),
 }
 
+/// The table form of an entry of `[lists]`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct SeparatedList {
+    /// The template of one entry.
     pub(crate) each: String,
+    /// The separator. The default is a comma.
     pub(crate) join: Option<String>,
     /// The role or group whose nodes are listed.
     pub(crate) role: Option<String>,
-    /// Whether spare nodes are listed.
+    /// Whether the list includes spare nodes, which are not yet members of the cluster.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) spares: bool,
     /// Whether the node for which the list is expanded is left out.

@@ -1,4 +1,4 @@
-//! Supervises the processes of a node, so that they stop together.
+//! Supervises the main process of a node and its sidecars, so that they stop together.
 
 use super::super::description::StopSignal;
 use super::children::{exit_code, reap_child, signal_all, supervised_signals};
@@ -26,6 +26,8 @@ pub(super) fn supervise(launch: &Launch) -> io::Result<ExitCode> {
     }
 
     let (main_pid, _) = running[0];
+    // The launcher's exit code: that of the first process to exit unexpectedly, or else of the main
+    // one.
     let mut code = None;
     let mut is_stopping = false;
     loop {
@@ -37,6 +39,7 @@ pub(super) fn supervise(launch: &Launch) -> io::Result<ExitCode> {
         }
 
         while let Some((pid, status)) = reap_child()? {
+            // As the first process of a container, the launcher also reaps orphans.
             let Some(index) = running.iter().position(|(running, _)| *running == pid) else {
                 continue;
             };
@@ -58,7 +61,8 @@ pub(super) fn supervise(launch: &Launch) -> io::Result<ExitCode> {
     }
 }
 
-/// Returns the signal that makes the main process shut down.
+/// Returns the signal that makes the main process shut down. The role's default, `TERM`, counts as
+/// unset, so an image's `STOPSIGNAL` replaces it.
 fn main_stop_signal(launch: &Launch) -> io::Result<Signal> {
     match (&launch.inside, launch.stop_signal) {
         (Some(image), StopSignal::Term) => image.stop_signal.clone().map_err(io::Error::other),
@@ -77,6 +81,7 @@ fn exit_code_after_stop(launch: &Launch, status: WaitStatus, stop_signal: Signal
 
 /// Prints that the process `name` has exited with `status`, although it got no stop signal.
 fn report_unexpected_exit(launch: &Launch, name: &str, status: WaitStatus) {
+    // A container whose command succeeds is probably a job that lacks its declaration.
     let is_job = launch.inside.is_some() && matches!(status, WaitStatus::Exited(_, 0));
     let hint = if is_job {
         "; if it is a job, set `one_shot = true`"
@@ -84,7 +89,8 @@ fn report_unexpected_exit(launch: &Launch, name: &str, status: WaitStatus) {
         ""
     };
 
-    // If a server has no sidecars, this line would only hide its last output.
+    // ordeal quotes the end of a log to explain an exit. For a single server, this line would add
+    // nothing, and would displace the server's own message.
     if is_job || launch.programs.len() > 1 {
         let code = exit_code(status);
         println!("ordeal launch: {name} exited unexpectedly with {code}{hint}");

@@ -8,12 +8,13 @@ use ordeal_nemesis::process::internal::{family_of, last_panic};
 use ordeal_nemesis::process::most_relevant_line;
 use parking_lot::Mutex;
 use std::collections::VecDeque;
+use std::fs::File;
 use std::io::{self, Write};
 use std::net::SocketAddr;
 use std::os::fd::OwnedFd;
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Child, ChildStderr, Command, ExitStatus, Stdio};
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
@@ -39,6 +40,7 @@ pub(super) struct Process {
     line: Vec<u8>,
     /// The most recent stderr output, collected by a thread that exits with the process.
     stderr_tail: Arc<Mutex<Vec<u8>>>,
+    /// The thread that reads stderr.
     collector: JoinHandle<()>,
 }
 
@@ -54,6 +56,7 @@ impl Process {
             ));
         };
         let mut program = Command::new(executable);
+        // Only nodes may report protocol events.
         program.env_remove(crate::target::EVENTS_VARIABLE);
         log.connect(program.args(arguments).env("PATH", search_path()), node)?;
         let mut child = program
@@ -64,23 +67,13 @@ impl Process {
             .spawn()?;
         let stdin = child.stdin.take().expect("stdin is piped");
         let stdout = child.stdout.take().expect("stdout is piped");
-        let mut stderr = child.stderr.take().expect("stderr is piped");
+        let stderr = child.stderr.take().expect("stderr is piped");
         let tail = Arc::new(Mutex::new(Vec::new()));
         let collected = tail.clone();
-        let mut log = log.open();
+        let log_file = log.open();
         let collector = std::thread::Builder::new()
             .name("client log".to_owned())
-            .spawn(move || {
-                let mut buffer = [0; 4096];
-                while let Ok(count @ 1..) = io::Read::read(&mut stderr, &mut buffer) {
-                    let mut tail = collected.lock();
-                    tail.extend_from_slice(&buffer[..count]);
-                    let surplus = tail.len().saturating_sub(STDERR_TAIL_BYTES);
-                    tail.drain(..surplus);
-                    // This log is only diagnostic. The writers of the evidence report a full disk.
-                    let _ = log.as_mut().map(|log| log.write_all(&buffer[..count]));
-                }
-            })?;
+            .spawn(move || collect_stderr(stderr, &collected, log_file))?;
         Ok(Process {
             stdin: pipe::Sender::from_owned_fd(OwnedFd::from(stdin))?,
             unsent: VecDeque::new(),
@@ -104,12 +97,14 @@ impl Process {
     /// may stop reading until its own output has been read.
     pub(super) async fn next_line(&mut self) -> Option<Vec<u8>> {
         loop {
+            // One more byte is allowed for the newline.
             let remaining = LINE_BYTES_MAX + 1 - self.line.len();
             let mut limited = (&mut self.stdout).take(remaining as u64);
             tokio::select! {
                 biased;
                 read = limited.read_until(b'\n', &mut self.line) => {
                     read.ok()?;
+                    // Without a newline, the read has stopped at the end of stdout or at the limit.
                     self.line.pop_if(|last| *last == b'\n')?;
                     return Some(std::mem::take(&mut self.line));
                 }
@@ -162,6 +157,7 @@ impl Process {
         let listings = processes.filter_map(|process| process.join("task").read_dir().ok());
         listings.flatten().filter_map(Result::ok).any(|thread| {
             let status = std::fs::read_to_string(thread.path().join("status")).unwrap_or_default();
+            // `R` is running or runnable, and `D` is an uninterruptible wait.
             status.contains("\nState:\tR") || status.contains("\nState:\tD")
         })
     }
@@ -184,11 +180,26 @@ impl Process {
     }
 }
 
+/// Copies `stderr` to `log` until it is closed, and keeps its last bytes in `tail`.
+fn collect_stderr(mut stderr: ChildStderr, tail: &Mutex<Vec<u8>>, mut log: Option<File>) {
+    let mut buffer = [0; 4096];
+    while let Ok(count @ 1..) = io::Read::read(&mut stderr, &mut buffer) {
+        let mut tail = tail.lock();
+        tail.extend_from_slice(&buffer[..count]);
+        let surplus = tail.len().saturating_sub(STDERR_TAIL_BYTES);
+        tail.drain(..surplus);
+        // The log is only diagnostic, so errors are ignored. A full disk is reported when the
+        // history is written.
+        let _ = log.as_mut().map(|log| log.write_all(&buffer[..count]));
+    }
+}
+
 /// Returns the longest time that the main thread of one of `processes` has waited for a CPU, given
 /// their directories in `/proc`. It is zero if the kernel does not record that time.
 fn longest_cpu_wait(processes: &[PathBuf]) -> Duration {
     let waits = processes.iter().filter_map(|process| {
         let times = std::fs::read_to_string(process.join("schedstat")).ok()?;
+        // The second field is the time on the run queue, in nanoseconds.
         times.split(' ').nth(1)?.parse().ok()
     });
     Duration::from_nanos(waits.max().unwrap_or(0))

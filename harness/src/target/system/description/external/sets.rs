@@ -1,5 +1,7 @@
-//! The two built-in sets of fault commands. Both run the script `ordeal-faults.sh`: [`Ssh`] on each
-//! node's host, and [`Containers`] on this machine.
+//! The two built-in sets of commands that inject faults into an external cluster. Both run the
+//! script `ordeal-faults.sh`: [`Ssh`] on each node's host, and [`Containers`] on this machine.
+//!
+//! The commands are templates, whose placeholders, such as `{host}`, are expanded for each fault.
 
 use super::FaultCommands;
 use crate::target::parts::ExternalAction;
@@ -9,8 +11,8 @@ use serde::{Deserialize, Serialize};
 /// The name and contents of the script, which becomes one of the target's files.
 pub(super) const SCRIPT: (&str, &str) = ("ordeal-faults.sh", include_str!("ordeal-faults.sh"));
 
-/// The options that follow the user's, and so yield to them. One connection per node is shared
-/// through a socket in the node's directory, because a new one takes ten times as long.
+/// The default options of ssh. They come after the user's, because ssh uses the first value of an
+/// option. All commands for a node share one connection, because a new one takes ten times as long.
 const SSH_OPTIONS: [&str; 6] = [
     "BatchMode=yes",
     "ConnectTimeout=10",
@@ -27,7 +29,9 @@ pub(super) struct Ssh {
     command: Option<Vec<String>>,
     #[serde(default)]
     sudo: bool,
+    /// A shell command on the host that prints the id of the node's main process.
     pid: Option<String>,
+    /// A shell command on the host that starts the node.
     start: Option<String>,
 }
 
@@ -35,6 +39,7 @@ pub(super) struct Ssh {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Containers {
+    /// The client of the container engine, such as `docker`.
     command: Vec<String>,
     #[serde(default)]
     sudo: bool,
@@ -46,10 +51,12 @@ impl Ssh {
         let (pid, start) = match class {
             FaultClass::Kill => (self.pid.as_deref()?, self.start.as_deref()?),
             FaultClass::Pause => (self.pid.as_deref()?, ""),
+            // A partition needs neither command.
             _ => ("", ""),
         };
         let script = format!("{{dir}}/{}", SCRIPT.0);
-        // The script (`$0`) becomes the input of ssh, from which the remote `sh -s` reads it.
+        // Nothing is installed on the host. A local shell runs ssh (`$@`) with the script (`$0`) as
+        // its input, from which the remote `sh -s` reads it.
         let mut ssh = words(&["sh", "-c", "exec \"$@\" <\"$0\"", &script]);
         ssh.extend(self.command.clone().unwrap_or_else(|| words(&["ssh"])));
         ssh.extend(SSH_OPTIONS.map(|option| format!("-o{option}")));
@@ -74,6 +81,7 @@ impl Containers {
     }
 }
 
+/// Returns the commands of one class of faults. `command` builds the one for each action.
 fn of_each_action(command: &dyn Fn(ExternalAction) -> Vec<String>) -> FaultCommands {
     FaultCommands {
         check: Some(command(ExternalAction::Check)),

@@ -1,10 +1,12 @@
 //! The macros that let the top level of a `target.toml` have keys of a role.
 //!
-//! Both expand to flat structs. A shared struct with `#[serde(flatten)]` would be shorter, but
-//! serde then reports no line for an invalid value, and cannot reject unknown keys.
+//! A role is a kind of node. A file with only one kind writes that role's keys, such as `command`,
+//! at the top level, so the structs `Role` and `Description` need some identical fields. These
+//! macros copy the fields. A shared struct with `#[serde(flatten)]` would be shorter, but serde
+//! then reports no line for an invalid value, and cannot reject unknown keys.
 
 /// Declares the struct as it is written, and a module `role_key` that has the type of each field
-/// under the field's name.
+/// under the field's name. `declare_description` takes the types of its copies from there.
 macro_rules! declare_role {
     (
         $(#[$attribute:meta])*

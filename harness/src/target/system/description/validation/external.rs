@@ -1,4 +1,5 @@
-//! Validates the description of an external cluster.
+//! Validates the description of an external cluster, whose nodes already run and which ordeal does
+//! not start.
 
 use super::super::values::{KeyedArgs, is_default};
 use super::super::{Description, SystemError, templates};
@@ -6,7 +7,7 @@ use super::roles::check_roles;
 use ordeal_nemesis::Node;
 use ordeal_nemesis::backend::AdminCommandKind;
 
-/// The keys of a role that do not concern how its nodes are started.
+/// The keys that a role of an external cluster may have. All others concern how its nodes start.
 const ROLE_KEYS: &str = "count port ports serves_clients after available group reports_leader \
                          has_status ready bootstrap files env unsupported_faults";
 
@@ -16,7 +17,7 @@ pub(super) fn check_external(description: &Description) -> Result<(), SystemErro
         return Ok(());
     };
     external.check()?;
-    if let Some(key) = key_for_own_nodes(description) {
+    if let Some(key) = unsupported_key(description) {
         bail!("{key}: this key is for nodes that ordeal starts; remove it, or [external]");
     }
 
@@ -28,6 +29,7 @@ pub(super) fn check_external(description: &Description) -> Result<(), SystemErro
     }
     check_external_placeholders(description)?;
 
+    // Nodes are numbered role by role, so `external.nodes` must list them in that order.
     let count = u16::try_from(external.nodes.len()).expect("the length is valid");
     check_roles(description, Some(count))?;
     let topology = description.topology(count);
@@ -48,8 +50,9 @@ pub(super) fn check_external(description: &Description) -> Result<(), SystemErro
     Ok(())
 }
 
-/// Rejects definitions that hide `{host}` or `{prefix}`, and placeholders in `heal` commands
-/// that have another value in `ordeal heal`.
+/// Rejects lists and options that would hide `{host}` or `{prefix}`. Also rejects placeholders that
+/// depend on the run directory in `heal` commands: `ordeal heal` repeats those commands after a
+/// killed run, with other values.
 fn check_external_placeholders(description: &Description) -> Result<(), SystemError> {
     let lists = description.lists.keys().map(|name| ("lists", name));
     let mut names = lists.chain(description.options.keys().map(|name| ("options", name)));
@@ -72,7 +75,7 @@ fn check_external_placeholders(description: &Description) -> Result<(), SystemEr
 }
 
 /// Returns a key that is set although it applies only to nodes that ordeal starts.
-fn key_for_own_nodes(description: &Description) -> Option<String> {
+fn unsupported_key(description: &Description) -> Option<String> {
     let has_members = description
         .admin
         .kinds()

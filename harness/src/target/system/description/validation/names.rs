@@ -14,7 +14,8 @@ pub(super) fn check_role_name(
     known.map(drop).map_err(|error| SystemError::at(key, error))
 }
 
-/// Checks that `name` can name a role, a group or a custom fault in the notation of faults.
+/// Checks that `name` can name a role, a group or a custom fault. Such names appear in faults like
+/// `kill leader of store`, so they must be single words without another meaning there.
 pub(super) fn check_name(key: &str, name: &str) -> Result<(), SystemError> {
     let is_plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
     if !name.starts_with(|c: char| c.is_ascii_lowercase()) || !name.chars().all(is_plain) {

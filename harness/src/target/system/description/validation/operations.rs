@@ -50,14 +50,17 @@ fn check_admin(description: &Description) -> Result<(), SystemError> {
         if action.is_none() {
             continue;
         }
-        let needed = match command.kind() {
-            AdminCommandKind::Snapshot | AdminCommandKind::Compact => continue,
-            AdminCommandKind::Membership if !can_add_and_remove => {
-                "`remove_member`, and `add_member` or the role's `join`".to_owned()
-            }
-            _ if role.reports_leader() => continue,
-            _ if role.prefix.is_empty() => "`client.reports_leader = true`".to_owned(),
-            _ => format!("`{}reports_leader = true`", role.prefix),
+        let kind = command.kind();
+        let needs_leader = !matches!(kind, AdminCommandKind::Snapshot | AdminCommandKind::Compact);
+        let needed = if matches!(kind, AdminCommandKind::Membership) && !can_add_and_remove {
+            "`remove_member`, and `add_member` or the role's `join`".to_owned()
+        } else if !needs_leader || role.reports_leader() {
+            continue;
+        } else if role.prefix.is_empty() {
+            // The file has no `[roles]`, so the key belongs to `[client]`.
+            "`client.reports_leader = true`".to_owned()
+        } else {
+            format!("`{}reports_leader = true`", role.prefix)
         };
         bail!("admin.{key}: this operation requires {needed}");
     }

@@ -1,4 +1,7 @@
 //! Validates the roles, their groups and the size of the cluster.
+//!
+//! A role is a kind of node, and roles that replicate together share a `group`. The `[groups]`
+//! table is something else: it describes the shards that the nodes report.
 
 use super::super::SystemError;
 use super::super::client::Protocol;
@@ -27,6 +30,7 @@ pub(in crate::target::system::description) fn check_roles(
     if count > NODES_MAX.into() {
         bail!("roles: a cluster has at most {NODES_MAX} nodes, got {count}");
     }
+    // The roles that serve clients are sorted first.
     if !roles[0].serves_clients() {
         bail!("roles: no role serves clients; remove one `serves_clients = false`");
     }
@@ -60,6 +64,7 @@ fn check_role(description: &Description, role: &Role) -> Result<(), SystemError>
 
     if let Some(group) = &role.group {
         check_name(&format!("{prefix}group"), group)?;
+        // Faults name roles and groups alike, so a group may share its name only with its own role.
         let group_of_namesake = description
             .roles
             .get(group)
@@ -72,28 +77,32 @@ fn check_role(description: &Description, role: &Role) -> Result<(), SystemError>
         check_role_name(description, &format!("{prefix}after"), name)?;
     }
 
-    match role.availability() {
-        _ if count == 0 => bail!("{prefix}count: must be at least 1, got 0"),
-        Availability::AtLeast(needed) if needed > count => {
-            let key = if description.has_roles() {
-                "count"
-            } else {
-                "min_nodes"
-            };
-            bail!("{prefix}available: {needed} exceeds {count} nodes; raise `{key}`")
-        }
-        _ if role.port == 0 && needs_port(description, role) => {
-            bail!("{prefix}port: set it to a TCP port between 1 and 65535")
-        }
-        _ if role.can_downgrade && role.upgrade.is_none() => {
-            bail!("{prefix}can_downgrade: requires an `upgrade` command")
-        }
-        _ if role.join.is_some() && role.upgrade.is_some() => bail!(
+    if count == 0 {
+        bail!("{prefix}count: must be at least 1, got 0");
+    }
+    if let Availability::AtLeast(needed) = role.availability()
+        && needed > count
+    {
+        let key = if description.has_roles() {
+            "count"
+        } else {
+            "min_nodes"
+        };
+        bail!("{prefix}available: {needed} exceeds {count} nodes; raise `{key}`");
+    }
+    if role.port == 0 && needs_port(description, role) {
+        bail!("{prefix}port: set it to a TCP port between 1 and 65535");
+    }
+    if role.can_downgrade && role.upgrade.is_none() {
+        bail!("{prefix}can_downgrade: requires an `upgrade` command");
+    }
+    if role.join.is_some() && role.upgrade.is_some() {
+        bail!(
             "{prefix}upgrade: cannot be combined with `join`, which names one version; remove \
              one"
-        ),
-        _ => Ok(()),
+        );
     }
+    Ok(())
 }
 
 /// Returns true if `role` must declare a port. A role in a container needs one only if a client
@@ -132,6 +141,7 @@ fn check_groups(description: &Description) -> Result<(), SystemError> {
 
     let mut roles = description.roles().into_iter();
     let Some(role) = roles.find(|role| role.name == sharding.role) else {
+        // There is no such role, so this returns the error that lists the known ones.
         return check_role_name(description, "groups.role", &sharding.role);
     };
     let needed = if role.has_status != Some(true) {
