@@ -6,8 +6,9 @@
 //!                                  └─▶ model     ◀── steps of the linearizability search
 //! ```
 //!
-//! `docs/your-workload.md` documents the file and the protocols. Nothing here asks for approval, so
-//! a command must do that before it passes on a definition from a stored plan.
+//! `docs/your-workload.md` documents the file and the protocols. This module runs a definition's
+//! programs without asking. A stored plan may be untrusted, so a caller must get the user's
+//! approval before it passes on a definition from one.
 
 mod checker;
 mod checks;

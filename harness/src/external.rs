@@ -5,8 +5,9 @@
 //!                                                  └─▶ ordeal heal
 //! ```
 //!
-//! No sandbox cleans up after such a run. Instead, each fault is logged before it is injected, and
-//! ends by itself unless it is renewed.
+//! The faults act on other machines, so they would outlast a run that is killed. Each is therefore
+//! logged before it is injected, for `ordeal heal`, and is a lease: it ends by itself unless the
+//! run keeps renewing it.
 
 mod commands;
 mod leases;

@@ -1,4 +1,8 @@
 //! Passes a history to a checker program, and converts its output to findings.
+//!
+//! The program of a custom workload reads one event per line. At the end of its input, it prints
+//! one finding per line. An axis is the part of the verdict that a finding belongs to: consistency
+//! or durability.
 
 use super::CustomError;
 use super::definition::Definition;
@@ -48,14 +52,23 @@ struct PrintedAnomaly {
     details: Value,
 }
 
+/// The place of an event in the history.
+#[derive(Clone, Copy)]
+struct Position {
+    index: u64,
+    line: u64,
+}
+
 /// A checker program that is receiving a history.
 pub(super) struct Checker {
     program: Program,
+    /// The encoded events that have not been sent yet.
     batch: Vec<u8>,
-    /// The index and the line of each event's invocation, by the index of the event.
-    invocations: BTreeMap<u64, (u64, u64)>,
-    /// The index and the line of each process's open invocation.
-    pending: BTreeMap<Process, (u64, u64)>,
+    /// The invocation of each event's operation, by the index of the event. The program may name
+    /// either event of an operation, but a finding refers to the invocation.
+    invocations: BTreeMap<u64, Position>,
+    /// The invocation of each process's operation in progress.
+    pending: BTreeMap<Process, Position>,
 }
 
 /// Formats `key` as the reports do: `k3` for an integer.
@@ -77,8 +90,12 @@ impl Checker {
         })
     }
 
+    /// Passes on `event`, which is on `line` of the history.
     pub(super) fn observe(&mut self, line: usize, event: &Event) -> Result<(), CustomError> {
-        let position = (event.index, line as u64);
+        let position = Position {
+            index: event.index,
+            line: line as u64,
+        };
         if event.kind == EventKind::Invoke {
             self.pending.insert(event.process, position);
             self.invocations.insert(event.index, position);
@@ -94,6 +111,7 @@ impl Checker {
         Ok(())
     }
 
+    /// Ends the program's input, and returns the findings that it prints.
     pub(super) fn finish(mut self) -> Result<Vec<(Axis, Finding)>, CustomError> {
         self.program.send(&self.batch)?;
         let output = self.program.finish()?;
@@ -116,6 +134,7 @@ impl Checker {
         }
     }
 
+    /// Validates a printed finding, and converts it to one of the verdict.
     fn finding(&self, printed: PrintedFinding) -> Result<(Axis, Finding), String> {
         if printed.validity == Validity::Valid && !printed.anomalies.is_empty() {
             return Err("a valid finding cannot have anomalies".to_owned());
@@ -135,9 +154,9 @@ impl Checker {
             anomaly.key = printed.key.as_ref().map(key_text);
             for index in printed.events {
                 let unknown = || format!("no event of the history has the index {index}");
-                let (event, line) = self.invocations.get(&index).ok_or_else(unknown)?;
-                anomaly.events.push(*event);
-                anomaly.lines.push(*line);
+                let invocation = self.invocations.get(&index).ok_or_else(unknown)?;
+                anomaly.events.push(invocation.index);
+                anomaly.lines.push(invocation.line);
             }
             finding.anomalies.push(anomaly);
         }

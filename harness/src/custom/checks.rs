@@ -1,4 +1,8 @@
 //! Runs a custom workload's checker and model on one history.
+//!
+//! The checker is a program that reads the whole history and prints findings. The model is a
+//! program that specifies one object, for the linearizability search. Each result belongs to an
+//! axis of the verdict: consistency or durability.
 
 use super::CustomError;
 use super::checker::Checker;
@@ -15,6 +19,7 @@ use ordeal_workloads::check::CheckResult;
 pub(crate) struct Checks<'a> {
     definition: &'a Definition,
     checker: Option<Checker>,
+    /// The linearizability search, if the workload has a model.
     search: Option<Search>,
 }
 
@@ -32,7 +37,8 @@ impl<'a> Checks<'a> {
         })
     }
 
-    /// Moves the key of `event` out of its value, if the workload declares that it is there.
+    /// Splits the value `[key, value]` of `event` into its two fields, if the workload sets
+    /// `independent`. Jepsen's generator of that name writes histories in this form.
     pub(crate) fn lift_key(definition: &Definition, mut event: Event) -> Event {
         if definition.independent
             && event.key.is_none()
@@ -75,8 +81,8 @@ impl<'a> Checks<'a> {
         Ok(results)
     }
 
-    /// Checks the `events` of a run. An axis without a finding gets one that states this, because
-    /// the run could otherwise never pass.
+    /// Checks the `events` of a run. A run cannot pass without a finding on each axis, so an axis
+    /// that the workload does not check gets a valid finding that says so.
     ///
     /// # Errors
     /// If the history cannot be read or checked.

@@ -11,6 +11,7 @@ use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+/// The allowed values of `timeout`.
 const TIMEOUT: RangeInclusive<Span> = Span::from_millis(10)..=Span::from_secs(24 * 3600);
 
 /// A custom workload. `docs/your-workload.md` documents the keys.
@@ -18,8 +19,11 @@ const TIMEOUT: RangeInclusive<Span> = Span::from_millis(10)..=Span::from_secs(24
 #[serde(deny_unknown_fields)]
 pub(crate) struct Definition {
     pub(crate) name: String,
+    /// The command of the program that emits the operations.
     pub(crate) generator: Option<Vec<String>>,
+    /// The command of the program that reads the history and prints findings.
     pub(super) checker: Option<Vec<String>>,
+    /// The command of the program that specifies one object, for the linearizability search.
     pub(super) model: Option<Vec<String>>,
     /// The names of the operations that change nothing.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
@@ -52,8 +56,9 @@ const fn default_timeout() -> Span {
 }
 
 impl Definition {
-    /// Returns true if `text` is meant as a custom workload, and not as a mix. It need not be valid
-    /// TOML.
+    /// Returns true if the workload file `text` defines a custom workload, as opposed to a mix of
+    /// built-in ones. The test is textual, so that a syntax error is reported for the right kind of
+    /// file.
     pub(crate) fn is_meant_by(text: &str) -> bool {
         let keys = text.lines().filter_map(|line| line.split_once('='));
         let mut keys = keys.map(|(key, _)| key.trim_matches(|c: char| !c.is_alphanumeric()));
@@ -128,7 +133,8 @@ impl Definition {
         Ok(())
     }
 
-    /// Rejects levels and loss windows, because only the programs know what the operations mean.
+    /// Rejects `--level` and `--loss-window`, which weaken the built-in checks. In a custom
+    /// workload, only its own programs define what is correct.
     ///
     /// # Errors
     /// If one of them `is_requested`.
@@ -149,6 +155,8 @@ impl Definition {
         let mut names = self.files.clone();
         for (key, command) in self.commands() {
             for argument in command {
+                // The programs run in a temporary directory, which gets only the files that are
+                // named with `{dir}` or listed in `files`.
                 let looks_like_file_name = argument.contains('.') && !argument.contains('{');
                 let is_relative = Path::new(argument).is_relative();
                 if looks_like_file_name && is_relative && directory.join(argument).is_file() {

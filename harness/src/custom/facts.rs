@@ -1,10 +1,11 @@
-//! The facts of a custom workload's findings.
+//! The data in a custom workload's findings. `render.rs` turns it into English.
 
 use ordeal_workloads::Axis;
 use serde::Serialize;
 use serde_json::Value;
 
-/// Details whose wording is already given, such as those that a checker program printed.
+/// The details of a finding whose message already exists, because a checker program printed it or
+/// the search produced it. `fields` is stored in the verdict, and `text` is displayed.
 #[derive(Serialize)]
 #[serde(transparent)]
 pub(super) struct Worded<'a> {
@@ -13,7 +14,7 @@ pub(super) struct Worded<'a> {
     pub(super) text: &'a str,
 }
 
-/// The reason why there is no result for an axis or for the model.
+/// The reason why there is no result for the model, or for an axis (consistency or durability).
 #[derive(Serialize)]
 #[serde(tag = "type", rename_all = "snake_case")]
 pub(super) enum NoResult {

@@ -48,7 +48,7 @@ struct Operation {
 struct Shared {
     definition: Definition,
     kinds: OperationKinds,
-    /// The program, which is started by the first call.
+    /// The generator program, which is started by the first call.
     program: Mutex<Option<Program>>,
     /// The operation names so far. Each is leaked once, because a [`Request`] needs a static name.
     names: Mutex<BTreeSet<&'static str>>,
@@ -67,7 +67,8 @@ pub(crate) fn load(definition: &Definition) -> Box<dyn Workload> {
     })))
 }
 
-/// Returns the request that replaces a missing one after an error. It is never sent.
+/// Returns a dummy request, for methods that must return one although the program has failed. The
+/// harness sees [`Workload::error`] first, and so never sends it.
 fn placeholder() -> Request {
     Request::keyless("error", ())
 }
@@ -88,24 +89,30 @@ impl Shared {
             .into_iter()
             .map(|request| format!("{request}\n"))
             .collect();
-        // This moves the other tasks of the calling thread to another one.
+        // The call blocks, so let the async runtime move this thread's other tasks elsewhere.
         tokio::task::block_in_place(|| {
             let mut slot = self.program.lock();
             if self.error.get().is_some() {
                 return Vec::new();
             }
+            // The program is put back only after a success. Otherwise it is dropped, and so killed.
             let start = || Program::start(&self.definition, "generator");
             let called = slot.take().map_or_else(start, Ok).and_then(|mut program| {
                 let responses = program.call(&lines, convert)?;
                 *slot = Some(program);
                 Ok(responses)
             });
-            called
-                .map_err(|error| self.error.set(error))
-                .unwrap_or_default()
+            match called {
+                Ok(responses) => responses,
+                Err(error) => {
+                    let _ = self.error.set(error);
+                    Vec::new()
+                }
+            }
         })
     }
 
+    /// Validates the name of a printed operation, and converts the operation to a request.
     fn request(&self, Operation { f, key, value }: Operation) -> Result<Request, String> {
         let mut names = self.names.lock();
         if !names.contains(&*f) {
@@ -159,6 +166,7 @@ impl Workload for CustomWorkload {
         })
     }
 
+    /// Returns the generator of a read-only client, which skips all operations but the `reads`.
     fn read_generator(&self, seed: u64, worker: u32) -> Option<Box<dyn Generator>> {
         let shared = self.0.clone();
         let mut all = self.generator(seed, worker);
@@ -194,6 +202,8 @@ impl Workload for CustomWorkload {
     }
 
     fn probes(&self, count: u64) -> [Request; 2] {
+        // A probe is a write and a read that show whether a node serves. No worker has the number
+        // `WORKERS_MAX`, so its unique value differs from all of theirs.
         let request = json!({"type": "probe", "unique": unique(WORKERS_MAX, count)});
         let pair = |all| {
             let pair = self.0.requests(all)?.try_into();

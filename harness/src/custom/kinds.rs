@@ -33,8 +33,8 @@ impl OperationKinds {
         }
     }
 
-    /// Like [`OperationKinds::kind`], for an operation that has returned `result`. One that found
-    /// nothing, such as a dequeue from an empty queue, has only read.
+    /// Like [`OperationKinds::kind`], for an operation that has returned `result`. A write that
+    /// found nothing, such as a dequeue from an empty queue, counts as a read.
     pub(crate) fn kind_of_success(&self, f: &str, value: &Value, result: &Value) -> Kind {
         if !self.is_custom() && found_nothing(f, result) {
             Kind::Read

@@ -1,8 +1,11 @@
-//! The [`Model`] whose steps a model program computes.
+//! Adapts the user's model program to the [`Model`] trait of the linearizability search.
 //!
-//! States are interned JSON texts, and steps are cached across keys. The search runs on several
-//! threads, and each call uses an idle process or starts one. A step cannot return an error, so a
-//! failure of the program unwinds the search, which [`ProgramModel::search`] catches.
+//! A step asks the program which states can follow a state, given an operation and its result. That
+//! is slow, so steps are cached across keys, and each distinct state is stored once. The search
+//! runs on several threads, so each call uses an idle process or starts another.
+//!
+//! [`Model::step`] cannot return an error. A failure of the program therefore unwinds the search
+//! like a panic, and [`ProgramModel::search`] catches it.
 
 use super::definition::Definition;
 use super::program::Program;
@@ -62,6 +65,7 @@ fn present<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Value>, 
 }
 
 impl Response {
+    /// Returns the states that can follow. There are none if the step is impossible.
     fn into_states(self) -> Result<Vec<String>, String> {
         match (self.ok, self.state, self.states) {
             (Some(false), ..) => Ok(Vec::new()),
@@ -81,6 +85,7 @@ struct Cache {
 }
 
 impl Cache {
+    /// Returns the shared copy of `state`, and adds it if it is new.
     fn intern(&mut self, state: String) -> Json {
         if let Some(known) = self.states.get(&*state) {
             return known.clone();
@@ -92,11 +97,13 @@ impl Cache {
     }
 }
 
-/// A model program. A state of the search is the sorted set of the program's possible states.
+/// A model program. A nondeterministic model may be in one of several states, so a state of the
+/// search is the sorted set of those that are possible.
 pub(super) struct ProgramModel<'a> {
     definition: &'a Definition,
     tables: &'a Tables,
     initial: Vec<Json>,
+    /// The running processes of the program that no thread is using.
     idle: Mutex<Vec<Program>>,
     cache: Mutex<Cache>,
 }
@@ -171,6 +178,7 @@ impl<'a> ProgramModel<'a> {
             }
             Ok(())
         });
+        // Unlike `panic!`, this prints no message. `search` turns it back into an error.
         let next = next.unwrap_or_else(|error| resume_unwind(Box::new(error)));
         let mut cache = self.cache.lock();
         if cache.bytes > CACHE_BYTES_MAX {
@@ -216,7 +224,8 @@ impl Model for ProgramModel<'_> {
     }
 
     fn is_read(&self, op: &Op, ret: Option<&usize>) -> bool {
-        // The result of a read can rule out some of several possible states, which is a change.
+        // The search assumes that a read leaves its state unchanged. In a nondeterministic model, a
+        // read's result can rule out some of the possible states, so it does not qualify.
         self.tables.inputs[op.input].is_read && (ret.is_none() || !self.definition.nondeterministic)
     }
 

@@ -1,4 +1,4 @@
-//! A running generator, checker or model, and its pipes.
+//! A running program of a custom workload (its generator, checker or model), and its pipes.
 //!
 //! All calls block, because the checks run without an async runtime. Output is read while input is
 //! written, so a batch of requests cannot deadlock.
@@ -30,8 +30,8 @@ const STDERR_BYTES_MAX: usize = 16 << 10;
 /// The number of characters of a request or a response that an error shows.
 const SHOWN_CHARS_MAX: usize = 200;
 
-/// A process group that is killed on drop. Its leader also kills it when ordeal's end of a pipe
-/// closes, so that not even SIGKILL leaves a hung program behind.
+/// A process group that is killed on drop. Its leader is a shell that kills the group when its
+/// stdin closes, so the programs end even if ordeal gets SIGKILL and drops nothing.
 struct Group(Child);
 
 impl Group {
@@ -65,7 +65,7 @@ enum Until {
 
 /// A program that has printed `ready`. Dropping it kills all its processes.
 pub(super) struct Program {
-    /// The key of the command in the workload file.
+    /// `generator`, `checker` or `model`: the key of the command in the workload file.
     role: &'static str,
     /// The subject of error messages.
     name: String,
@@ -77,7 +77,7 @@ pub(super) struct Program {
     scanned: usize,
     /// The end of stderr.
     stderr_tail: Vec<u8>,
-    /// The number of bytes of stderr that were not passed on.
+    /// The number of bytes at the end of `stderr_tail` that have not been printed yet.
     stderr_unprinted: usize,
     /// The number of bytes of stderr that were read.
     stderr_total: usize,
@@ -215,6 +215,7 @@ impl Program {
             match stdin.write(input) {
                 Ok(count) => input = &input[count..],
                 Err(error) if error.kind() == ErrorKind::BrokenPipe => self.child.stdin = None,
+                // Stdin is non-blocking, so this error means that the pipe is full.
                 Err(_) => self.wait(
                     deadline,
                     Until::OutputOrSpaceInStdin,
@@ -310,7 +311,7 @@ impl Program {
             Err(error) => return Err(error.into()),
         }
 
-        // Only open pipes were polled, so a closed one must not consume a result.
+        // `open` has one result for each pipe that is still open, in the order of `pipes`.
         let mut ready = open.iter().map(|fd| fd.any().unwrap_or(true));
         let [has_stdout, has_stderr, _] =
             pipes.map(|(fd, _)| fd.is_some() && ready.next() == Some(true));
@@ -331,7 +332,8 @@ impl Program {
         Ok(())
     }
 
-    /// Keeps the end of stderr, and prints the complete lines of its start.
+    /// Keeps the end of stderr for error messages. Also prints its complete lines, until the
+    /// program has written more than [`STDERR_BYTES_MAX`].
     fn record_stderr(&mut self, bytes: &[u8]) {
         let tail = &mut self.stderr_tail;
         tail.extend(bytes);
@@ -351,7 +353,8 @@ impl Program {
         }
     }
 
-    /// Waits until `deadline` for the exit, and for the rest of stderr.
+    /// Waits until `deadline` for the exit, and for the rest of stderr. Discards any further
+    /// stdout.
     fn exit_status(&mut self, deadline: Instant) -> Option<ExitStatus> {
         loop {
             let status = self.child.try_wait().ok()?;
@@ -365,6 +368,7 @@ impl Program {
         }
     }
 
+    /// Returns the error for a program that has exited or closed its stdout.
     fn exit_error(&mut self, during: &dyn Display) -> CustomError {
         let status = self.exit_status(Instant::now() + Duration::from_secs(1));
         let stderr = describe_stderr(&String::from_utf8_lossy(&self.stderr_tail));

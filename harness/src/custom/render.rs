@@ -48,7 +48,9 @@ pub(super) fn states(states: &[impl std::borrow::Borrow<str>]) -> String {
     states.join(" or ")
 }
 
-/// Describes where an operation is, from the line and the time of its invocation and completion.
+/// Describes where an operation is in the history, such as `lines 3 to 7`. `from` and `to` are the
+/// line and the time of its invocation and its completion. The times are shown only if the history
+/// `has_clock`.
 pub(super) fn interval(from: (usize, Time), to: Option<(usize, Time)>, has_clock: bool) -> String {
     let (first_line, invoked_at) = from;
     let lines = match to {

@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Instant;
 
-/// The number of states that each key gets in the first round.
+/// The number of states that the search may visit for each key in its first round.
 const FIRST_ROUND_STATES: u64 = 20_000;
 /// The factor by which the number of states grows with each round.
 const ROUND_GROWTH: u64 = 8;
@@ -68,12 +68,15 @@ pub(super) struct Search {
     key_indices: HashMap<String, usize>,
     input_indices: HashMap<String, usize>,
     output_indices: HashMap<String, usize>,
+    /// Pairs each completion with the index of its operation in `calls`.
     processes: Processes,
     calls: Vec<Call>,
     /// The time of each process's last completion.
     completed: HashMap<Process, Time>,
-    /// Whether the clock fails to order two operations of one process.
+    /// Whether some process invoked an operation at the very time at which its previous one
+    /// completed. The search then treats the two as concurrent, although they were not.
     is_coarse: bool,
+    /// The number of events so far.
     events: u64,
 }
 
@@ -98,6 +101,7 @@ impl Search {
         }
     }
 
+    /// Consumes the next event, which is on `line` of the history.
     pub(super) fn observe(&mut self, line: usize, event: &Event) -> Result<(), CustomError> {
         let process = event.process;
         let time = event.time;
@@ -246,6 +250,7 @@ impl Search {
         definition: &Definition,
         budget: &Budget,
     ) -> Result<CheckResult, CustomError> {
+        // Failed operations, and reads without a result, constrain nothing.
         let has_effect = |call: &Call| !self.tables.inputs[call.op.input].is_read;
         let is_relevant =
             |call: &Call| !call.has_failed && (call.returned.is_some() || has_effect(call));
@@ -260,17 +265,18 @@ impl Search {
         // In a file without times, each event's position serves as its time.
         let times_are_positions = order.iter().all(|(time, number)| time.0 == *number);
         let has_clock = times_differ && !times_are_positions;
-        // A substitute for the clock, in which the order of the file breaks all ties.
+        // The rank of an event is its place in `order`. Unlike times, ranks have no ties.
         let rank = |at: Position| Time(order.partition_point(|other| *other < at.order()) as u64);
 
         let result = ProgramModel::search(definition, &self.tables, |model| {
             let report = |time: &dyn Fn(Position) -> Time| {
-                self.located(model, time, &self.check(model, time, budget), has_clock)
+                self.to_check_result(model, time, &self.check(model, time, budget), has_clock)
             };
             if !has_clock {
                 return Some(report(&rank));
             }
-            // Equal times are concurrent, which may lose the order of a process's own operations.
+            // Events with equal times count as concurrent, which may lose the order of a process's
+            // own operations. A valid result then holds only if it also holds for the ranks.
             let result = report(&|at| at.time);
             let is_doubtful = self.is_coarse && result.finding.validity == Validity::Valid;
             let is_confirmed = || self.check(model, &rank, budget).validity() == Validity::Valid;
@@ -290,7 +296,7 @@ impl Search {
     }
 
     /// Converts `result` to a finding that refers to the events and lines of the history.
-    fn located(
+    fn to_check_result(
         &self,
         model: &ProgramModel<'_>,
         time: &dyn Fn(Position) -> Time,
@@ -313,9 +319,9 @@ impl Search {
         for anomaly in &mut finding.anomalies {
             self.locate(anomaly);
         }
-        let mut located = CheckResult::from(finding);
-        located.explanation = explanation;
-        located
+        let mut converted = CheckResult::from(finding);
+        converted.explanation = explanation;
+        converted
     }
 
     fn call(&self, id: u64) -> &Call {
@@ -337,6 +343,7 @@ impl Search {
         });
     }
 
+    /// Replaces the operation id in every field `event` of `details` by the index of its event.
     fn locate_details(&self, details: &mut Value) {
         if let Some(event) = details.get_mut("event")
             && let Some(id) = event.as_u64()

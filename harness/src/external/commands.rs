@@ -1,4 +1,7 @@
 //! Runs the fault commands of an external cluster.
+//!
+//! The target declares one command for each class of faults and each action, such as `inject` or
+//! `heal`. An [`Undo`] identifies one fault on one node.
 
 use super::undo::Undo;
 use crate::target::parts::{Driver, ExternalAction, ExternalStep, Recipient, Task, TaskError};
@@ -47,10 +50,12 @@ impl Commands {
         self.run(undo, ExternalAction::Heal)
     }
 
+    /// Runs the command for `action` on the fault `undo`. Returns the last line of its output.
     pub(super) fn run(&self, undo: &Undo, action: ExternalAction) -> Result<String, TaskError> {
         self.perform(undo.node, &undo.task(action))
     }
 
+    /// Returns true if the target declares a command for `action` on the fault `undo`.
     pub(super) fn has(&self, undo: &Undo, action: ExternalAction) -> bool {
         let key = self.driver.declares(undo.node, &undo.task(action));
         key.is_some()
@@ -63,7 +68,8 @@ impl Commands {
             ip,
             shard: None,
         };
-        // A thread of the runtime must not call `block_on`.
+        // The caller may be a thread of the async runtime, on which `block_on` panics, so use
+        // another.
         let perform = || self.runtime.block_on(self.driver.perform(&recipient, task));
         thread::scope(|scope| scope.spawn(perform).join()).expect("a task does not panic")
     }

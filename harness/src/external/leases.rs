@@ -1,5 +1,8 @@
 //! Keeps track of the active faults: logs each before it is injected, renews it until it is
 //! healed, and heals those that remain at the end of the run.
+//!
+//! A fault in an external cluster is a lease: it expires unless it is renewed, so that it ends even
+//! if ordeal is killed. The undo log lists the faults that `ordeal heal` must then heal.
 
 use super::commands::{Commands, concurrently};
 use super::undo::{NodeFault, Undo, UndoLog};
@@ -17,14 +20,16 @@ const HEAL_ATTEMPTS: u32 = 3;
 /// The shortest pause between two heals or renewals of a fault.
 const PAUSE: Duration = Duration::from_millis(500);
 
-/// A function that reports a doubt about a fault that its record cannot express.
+/// A function that adds a warning to the run, for example that a fault may have expired early.
 pub(crate) type Warn = Box<dyn Fn(String) + Send + Sync>;
 
 /// One fault on one node.
 pub(super) struct Lease {
+    /// The fault's entry in the undo log: its name, its node and its kind.
     pub(super) undo: Undo,
     /// Locked while a command changes the fault, so that no renewal can follow the heal.
     phase: Mutex<Phase>,
+    /// Wakes the renewing thread when the fault is about to be healed.
     ended: Condvar,
 }
 
@@ -143,6 +148,7 @@ impl Leases {
         self.commands.run(&lease.undo, ExternalAction::Confirm)
     }
 
+    /// Renews `lease` until it is healed or has expired. The phase is unlocked during each wait.
     fn keep_renewing(&self, lease: &Lease) {
         let mut phase = lease.phase.lock();
         while let Phase::Renewed(at) = *phase {
@@ -152,12 +158,14 @@ impl Leases {
         }
     }
 
+    /// Runs the `renew` command once, unless the renewals have stopped.
     fn renew(&self, undo: &Undo, phase: &mut Phase) {
         if matches!(phase, Phase::Renewed(_)) {
             let started = Instant::now();
             let result = self.commands.run(undo, ExternalAction::Renew);
-            self.check_lapse(undo, phase);
-            // A slow renewal may still have been in time.
+            self.check_expiry(undo, phase);
+            // After a success, the renewals continue even if this one was reported as late, because
+            // it may have reached the node in time.
             if result.is_ok() {
                 *phase = Phase::Renewed(started);
             }
@@ -165,7 +173,7 @@ impl Leases {
     }
 
     /// Warns, and stops the renewals, if the last one is older than the expiry time.
-    fn check_lapse(&self, undo: &Undo, phase: &mut Phase) {
+    fn check_expiry(&self, undo: &Undo, phase: &mut Phase) {
         if matches!(phase, Phase::Renewed(at) if at.elapsed() >= self.expiry) {
             *phase = Phase::Unrenewed;
             (self.warn)(format!(
@@ -181,6 +189,7 @@ impl Leases {
         }
     }
 
+    /// Returns the leases of `node` whose fault `is_wanted`, including those that were healed.
     fn matching(&self, node: Node, is_wanted: &dyn Fn(&NodeFault) -> bool) -> Vec<Arc<Lease>> {
         let all = self.all.lock();
         let leases = all.iter().flatten();
@@ -195,7 +204,7 @@ impl Leases {
         if *phase == Phase::Healed {
             return Ok(String::new());
         }
-        self.check_lapse(&lease.undo, &mut phase);
+        self.check_expiry(&lease.undo, &mut phase);
         *phase = Phase::Unrenewed;
         lease.ended.notify_all();
         let mut result = self.commands.heal(&lease.undo);

@@ -1,5 +1,9 @@
 //! The network backend of an external cluster. In a partition, each node drops the packets of the
 //! nodes from which it is cut off.
+//!
+//! The [`Network`] trait calls a partition a cut, and its set of blocked edges a grudge. A shaping
+//! is a packet fault such as delay, which external clusters do not support. A lease is the part of
+//! a partition on one node.
 
 use super::commands::{concurrently, numbers};
 use super::leases::{Lease, Leases};
@@ -60,6 +64,7 @@ impl ExternalNetwork {
             return Ok(Vec::new());
         };
         let output = match self.leases.confirm(lease) {
+            // The command cannot count at the moment, for example because the node is down.
             Err(TaskError::Refused(_)) => return Ok(Vec::new()),
             output => output.map_err(|error| failed("confirm", node, &error))?,
         };
@@ -120,6 +125,7 @@ impl Network for ExternalNetwork {
     }
 
     fn cut(&self, grudge: &Grudge) -> Result<PartitionId, NetworkError> {
+        // For each node, collect the sources: the nodes whose packets it must drop.
         let mut sources: BTreeMap<Node, Vec<Node>> = BTreeMap::new();
         for edge in grudge.edges() {
             let ends = edge.from.node().zip(edge.to.node());
@@ -146,6 +152,7 @@ impl Network for ExternalNetwork {
             }
         }
 
+        // If some node failed, roll back the others.
         let id = PartitionId(self.next_id.fetch_add(1, Relaxed));
         let result = match failure {
             None => Ok(id),
@@ -176,6 +183,7 @@ impl Network for ExternalNetwork {
         let Partition { leases, dropped } = self.partition(cut)?;
         self.heal_all(&leases)?;
         self.partitions.lock().remove(&cut);
+        // A failed count matters only if no earlier one has confirmed the partition.
         if let Err(error) = counted
             && dropped.total() == 0
         {
@@ -189,6 +197,7 @@ impl Network for ExternalNetwork {
         let mut partitions = self.partitions.lock();
         let partition = partitions.get_mut(&cut);
         let dropped = &mut partition.ok_or(NetworkError::NoSuchCut(cut))?.dropped;
+        // Keep the counts of the nodes that responded, even if another node failed.
         for (edge, count) in counts.iter().flatten().flatten() {
             let known = dropped.packets.entry(*edge).or_default();
             *known = (*known).max(*count);

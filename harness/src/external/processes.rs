@@ -1,4 +1,7 @@
 //! The process backend of an external cluster, which offers kills and pauses.
+//!
+//! ordeal cannot observe these processes. It infers a node's state from the faults that it has
+//! injected, each of which is a [`Lease`], and from what their `confirm` commands print.
 
 use super::commands::numbers;
 use super::leases::{Lease, Leases, NotInjected};
@@ -16,7 +19,8 @@ use std::time::{Duration, Instant};
 /// The interval between two runs of a `confirm` command.
 const CONFIRM_INTERVAL: Duration = Duration::from_millis(100);
 
-/// A function that returns true if a node responded to a status poll that began after a time.
+/// A function that returns true if a node has responded to a status poll that began after the given
+/// time.
 type HasResponded = Box<dyn Fn(Node, Instant) -> bool + Send + Sync>;
 
 /// The nodes' processes, as far as commands reveal them. An unknown process id is 0.
@@ -93,7 +97,8 @@ impl ExternalProcesses {
             Err(NotInjected { error, remains }) => (remains, Err(failed(node, verb, error))),
         };
 
-        // A failed injection leaves a lease if it could not be rolled back.
+        // Record the fault if it is active. That includes a failed injection whose rollback failed
+        // too.
         if let Some(lease) = lease {
             let pid = result.as_ref().map_or(old.pid, |confirmed| confirmed.pid);
             let fault = Some(ActiveFault {
@@ -102,7 +107,8 @@ impl ExternalProcesses {
             });
             self.nodes.lock().insert(node, Process { pid, fault });
 
-            // A kill ends a pause. If this fails, the end of the run tries again.
+            // An earlier fault can only be a pause, which the kill replaces. If healing it fails,
+            // the end of the run tries again.
             if let Some(pause) = old.fault {
                 let _ = self.leases.heal(&pause.lease);
             }
@@ -110,6 +116,8 @@ impl ExternalProcesses {
         result
     }
 
+    /// Repeats the `confirm` command until it succeeds, and returns its output. Heals the fault if
+    /// the command breaks or the timeout passes.
     fn await_confirmation(&self, lease: Arc<Lease>) -> Result<(Arc<Lease>, String), NotInjected> {
         let until = Instant::now() + self.timeout;
         loop {
@@ -151,6 +159,7 @@ impl ExternalProcesses {
             ProcessError::Call { node, call, source }
         })?;
         if is_kill {
+            // Healing a kill starts the node, which has a new pid and may have lost its partitions.
             pid = output.parse().unwrap_or(0);
             self.leases.renew_partitions(node);
         }

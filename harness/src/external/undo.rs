@@ -1,7 +1,7 @@
 //! The undo log, which lists the faults of a run that may still be active.
 //!
-//! It holds no commands. They come from the plan, so that a log from elsewhere can neither execute
-//! anything nor name another host.
+//! If a run against an external cluster is killed, `ordeal heal` heals these faults. The log may
+//! be untrusted, so it holds no commands or host names. Those come from the plan.
 
 use crate::store::confined;
 use crate::target::parts::{ExternalAction, ExternalStep, Task};
@@ -27,7 +27,7 @@ pub(super) enum NodeFault {
     Custom(String),
 }
 
-/// Everything that the commands of one fault on one node depend on.
+/// One fault on one node, with everything that its commands need.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Undo {
     /// A name that no other fault of any run has.
@@ -37,7 +37,8 @@ pub(crate) struct Undo {
 }
 
 impl Undo {
-    /// Returns the task that performs `action`. A custom fault is only ever healed from here.
+    /// Returns the task that performs `action` on this fault. For a custom fault, it is always the
+    /// heal, because its other steps do not go through this type.
     pub(super) fn task(&self, action: ExternalAction) -> Task {
         let (class, sources) = match &self.fault {
             NodeFault::Kill => (FaultClass::Kill, Vec::new()),
@@ -79,9 +80,11 @@ impl fmt::Display for Undo {
     }
 }
 
+/// A line of the log.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 enum Line {
+    /// This fault is about to be injected.
     Undo(Undo),
     /// The fault with this name has been healed.
     Done(String),
