@@ -171,7 +171,8 @@ pub(crate) fn into_finding(auditor: Box<impl Auditor + ?Sized>) -> Option<findin
     auditor.conclude().map(Into::into)
 }
 
-/// Implements `Target::workloads` for a target that supports the workloads in `served`.
+/// Implements `Target::workloads` for a target that supports the workloads in `served`. That method
+/// returns a borrowed slice, so each combination is a constant.
 pub(crate) fn workloads(served: &[WorkloadName]) -> &'static [Name] {
     let is_served = |name: Name| served.contains(&name.into());
     match (is_served(Name::Register), is_served(Name::Set)) {

@@ -12,8 +12,9 @@ pub use crate::run::{
     Backends, Deployment, DeploymentRequest, ExitHandler, Fact, Provider, StepResult, UndoRecorder,
 };
 
-/// Runs the command line `args`, whose first element names the program. A run gets its nodes from
-/// `provider`, starts no process, and executes all of its tasks on the calling thread.
+/// Runs the command line `args`, whose first element names the program, on a simulated cluster. A
+/// run gets its nodes from `provider`, starts no process, and executes all of its tasks on the
+/// calling thread.
 pub fn main_on(provider: &Arc<dyn Provider>, args: &[OsString]) -> ExitCode {
     let targets = Targets::default().with(provider.target());
     command::main(args, &targets, Some(provider))

@@ -3,6 +3,9 @@
 //! All knowledge of a particular system is behind three traits: [`Target`] starts nodes, [`Client`]
 //! sends them requests, and [`Probe`] polls their status. Only a client classifies a response, and
 //! it may report `Fail` only if the operation definitely did not take effect.
+//!
+//! A first-generation target is one that implements the deprecated methods, from the first release
+//! of this interface. The defaults of the current methods call those, so it still works.
 
 pub(crate) mod build;
 pub(crate) mod compose;

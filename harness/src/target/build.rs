@@ -1,7 +1,9 @@
 //! The identity of the build of a target that a run tested.
 //!
-//! A build has a source, which is a commit and the changes to it, and code. Part of the code is
-//! known before a run, and has a digest. The rest is what the run's processes turn out to load.
+//! Results may be combined or compared only if they come from the same build. A build is identified
+//! by its source, which is a commit and the uncommitted changes, and by its code. The code consists
+//! of the files that the target names, which are known before a run and have a digest, and of the
+//! files that the run's processes were seen to load.
 
 mod checksums;
 
@@ -85,7 +87,8 @@ impl Build {
         digest.finish()
     }
 
-    /// Returns the files in which the code of the builds differs, or else their sources.
+    /// Returns the files in which the code of the builds differs. If there are none, returns the
+    /// uncommitted source files that differ.
     fn changed_files<'a>(&'a self, other: &'a Build) -> Vec<&'a str> {
         let mut names = Vec::new();
         if !self.files.is_empty() && !other.files.is_empty() {
@@ -147,6 +150,7 @@ pub(crate) struct Digest(Hash);
 
 impl Digest {
     pub(crate) fn add_text(&mut self, text: &str) {
+        // The length keeps `ab` and `c` from having the digest of `a` and `bc`.
         self.0.update((text.len() as u64).to_le_bytes());
         self.0.update(text);
     }

@@ -7,6 +7,9 @@
 //! ```
 //!
 //! A `target.toml` implements both traits directly. [`InRust`] adapts the public [`Target`] trait.
+//!
+//! A role is a kind of node, and a group is a set of nodes that replicate together. A shard is a
+//! part of the data with its own replicas and leader.
 
 use super::{
     AdminFailure, BoxFuture, Client, ClientError, NodeProgram, NodeReport, NodeSpec, Probe, Target,
@@ -42,7 +45,7 @@ pub(crate) trait NodePrograms: Send + Sync {
     /// Returns the command that starts `node` every time.
     fn command(&self, node: &NodeSpec<'_>) -> NodeProgram;
 
-    /// Determines what that command does at the next start of `node`.
+    /// Sets what the command of `node` does at its next start.
     fn configure(&self, _node: Node, _start: &Start) -> io::Result<()> {
         Ok(())
     }
@@ -66,7 +69,7 @@ pub(crate) trait NodePrograms: Send + Sync {
 /// The circumstances in which a node starts.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Start {
-    /// Whether the node founds its group.
+    /// Whether the node is the one that creates its group, instead of joining it.
     pub(crate) is_founder: bool,
     /// Whether the node and another one of its group have responded before, so the group exists.
     pub(crate) is_returning: bool,
@@ -85,7 +88,7 @@ pub(crate) struct RoleLifecycle {
     pub(crate) starts_in_order: bool,
     /// Whether a node that is added starts only then, and without data.
     pub(crate) joins_empty: bool,
-    /// Whether the output of [`Task::Recover`] selects a founder.
+    /// Whether the output of [`Task::Recover`] selects the node that creates the group again.
     pub(crate) has_founder: bool,
 }
 
@@ -177,7 +180,7 @@ pub(crate) struct ExternalStep {
     pub(crate) sources: Vec<Node>,
 }
 
-/// The purpose of such a command.
+/// The purpose of an [`ExternalStep`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ExternalAction {
     /// Tests before the run that the fault is possible.
@@ -246,7 +249,8 @@ pub(crate) struct Replica {
 }
 
 impl Status {
-    /// Makes the leadership, the term, the indexes and the members those of `shard`.
+    /// Replaces the node's leadership, term, indexes and members by those of its replica of
+    /// `shard`, so that the rest of the run can treat that shard as the whole cluster.
     pub(crate) fn narrow_to(&mut self, shard: &str) {
         let Some(shards) = &self.shards else { return };
         let replica = shards.get(shard).cloned().unwrap_or_default();
@@ -365,12 +369,9 @@ impl Driver for InRust {
             let Task::Admin(command) = task else {
                 return Err(TaskError::Refused("the target has no such task".to_owned()));
             };
-            match self
-                .admin(recipient.ip)
-                .map_err(TaskError::Refused)?
-                .order(command)
-                .await
-            {
+            let mut admin = self.admin(recipient.ip).map_err(TaskError::Refused)?;
+            let result = admin.order(command).await;
+            match result {
                 Ok(()) => Ok(String::new()),
                 Err(AdminFailure::Refused(reason)) => Err(TaskError::Refused(reason)),
                 Err(AdminFailure::Unclear(reason)) => Err(TaskError::Unclear(reason)),

@@ -47,7 +47,8 @@ const SET: &str = "set";
 pub struct Raft;
 
 impl Raft {
-    /// Returns the number of log rotations of `node`, whose log files are numbered from 1.
+    /// Returns how often `node` has started a new log file. The files are numbered from 1, in
+    /// hexadecimal.
     pub(crate) fn log_rotations(directory: &RunDirectory, node: Node) -> Option<u64> {
         let log = directory.file(&format!("nodes/{node}/data/wal"));
         let numbers = log.read_dir().ok()?.flatten().filter_map(|file| {
@@ -118,6 +119,8 @@ impl Target for Raft {
             format!("--seed={}", node.seed),
             "--profile=fast".to_owned(),
         ];
+        // The addresses beyond `members` are spares, which start outside the cluster and join
+        // later.
         if usize::from(node.members) < node.addresses.len() {
             let voters: Vec<String> = (1..=node.members).map(|id| id.to_string()).collect();
             args.push(if node.id <= node.members {
@@ -169,6 +172,8 @@ impl Target for Raft {
     /// Covers snapshot and log file sizes that a short run reaches, elections with and without
     /// pre-vote and check-quorum, small or redelivered messages, and every linearizable read mode.
     fn variations(&self) -> Vec<Vec<String>> {
+        // A run picks one entry from each list. An empty entry adds no flag, and a repeated one is
+        // picked more often.
         let lists: [&[&str]; 12] = [
             &[
                 "--snapshot-entries=100",
@@ -201,9 +206,11 @@ impl Target for Raft {
     }
 
     fn demand(&self, flags: &[String]) -> Option<Demand> {
-        // Only Raft has admin commands. Without jitter, split votes may repeat indefinitely.
+        // Only Raft with election jitter guarantees service. Without jitter, split votes may repeat
+        // indefinitely.
         let has_jitter = !flags.iter().any(|flag| flag == "--election-jitter=none");
-        // A node that is partly cut off disrupts or blocks the others unless both of these are on.
+        // Without both pre-vote and check-quorum, a node that is only partly cut off can disrupt or
+        // block the others, so only clean partitions are tolerated.
         let value = |flag| admin::flag_value(flags, flag);
         let is_off = |flag| value(flag) == Some("off");
         let lacks_pre_vote = is_off("--pre-vote") || value("--profile") == Some("source-defaults");
@@ -212,7 +219,7 @@ impl Target for Raft {
         } else {
             Demand::PartialPartitions
         };
-        (has_jitter && !self.orders(flags).is_empty()).then_some(demand)
+        (has_jitter && !replaces_raft(flags)).then_some(demand)
     }
 
     fn changes_members_at_once(&self, flags: &[String]) -> bool {
@@ -258,9 +265,11 @@ fn ok(result: impl Into<Value>, meta: &Meta) -> Reply {
     }
 }
 
+/// A client of one node's HTTP API.
 struct RaftClient {
     node: IpAddr,
     http: reqwest::Client,
+    /// The URL that precedes the path of each endpoint.
     base: String,
     deadline: Duration,
     /// The deadline for the HTTP requests of the current operation, if it may need several. It is

@@ -37,7 +37,8 @@ fn crc_of_file(path: &Path) -> io::Result<Crc> {
         return Err(io::ErrorKind::InvalidInput.into());
     }
 
-    // The files of /proc have no length, so their changing contents do not count.
+    // Read only the reported length. That is 0 for the files of /proc, whose changing contents must
+    // not count.
     let mut file = File::open(path)?.take(metadata.len());
     let mut crc = Crc::new();
     let mut buffer = vec![0; 1 << 16];

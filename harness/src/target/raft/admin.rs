@@ -40,6 +40,7 @@ pub(super) fn supported_commands(flags: &[String]) -> BTreeSet<AdminCommandKind>
     }
 }
 
+/// A client of one node's admin API.
 pub(super) struct RaftAdministrator {
     pub(super) http: reqwest::Client,
     pub(super) base: String,
@@ -99,6 +100,8 @@ fn convert_status(status: &Status) -> NodeStatus {
         term: status.term,
         voters: nodes(&status.voters),
         learners: nodes(&status.learners),
+        // No membership change is in progress: joint consensus is over, and the last change is
+        // committed.
         is_settled: status.outgoing.is_empty() && status.members_index <= status.commit,
         members_index: status.members_index,
         last: status.last,

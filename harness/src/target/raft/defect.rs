@@ -1,4 +1,7 @@
 //! Background information on the seeded defects of the bundled node.
+//!
+//! A seeded defect is a deliberate bug that `--defect` enables, in order to measure which bugs
+//! ordeal finds. `ordeal mutants` shows these notes next to its results.
 
 use crate::target::DefectNotes;
 use target_node::defect::SeededDefect;

@@ -1,6 +1,8 @@
 //! The queue workload on the bundled node. The queue is a list under one key. A dequeue reads the
-//! list and writes back the remainder, provided that the key has not changed. A large value is
-//! stored under its own key, and the list contains its name:
+//! list and writes back the remainder, provided that the key has not changed.
+//!
+//! Some integers are enqueued as a large value, a long string of the form `NUMBER:LENGTH:FILLER`.
+//! It is stored under its own key, and the list contains its name:
 //!
 //! ```text
 //!   queue  [16, "17:25000", 18]        queue/17:25000  "17:25000:kgepbd…"
@@ -57,19 +59,23 @@ impl RaftClient {
     /// there are many large values. A transaction that conflicts with another client changes
     /// nothing and is retried.
     pub(super) async fn take(&self, limit: usize) -> Reply {
+        // This collects notes on corrupted values, which no client has enqueued.
         let mut foreign = ForeignValues::default();
         let mut taken = Vec::new();
         let mut conflicts = 0;
         while conflicts < ATTEMPTS_MAX {
             let seen: GetResponse = match self.post("kv/get", &get(QUEUE)).await {
                 Ok(seen) => seen,
+                // A read removes nothing, so even its timeout is a definite failure.
                 Err(reply) => return interrupted(reply.harmless_if(true), taken, limit),
             };
             let mut list = match seen.value {
                 Some(Value::Array(list)) => list,
                 _ => Vec::new(),
             };
+            // From here on, `list` has only the elements that this transaction removes.
             let rest = list.split_off(batch_size(&list, limit));
+            // The index of the last modification is 0 if the key does not exist.
             if seen.mod_index == 0 || list.is_empty() {
                 return foreign.annotate(ok(to_result(taken, limit), &seen.meta));
             }
@@ -92,6 +98,7 @@ impl RaftClient {
                 }
                 Ok(_) => conflicts += 1,
                 Err(reply) => {
+                    // The transaction may have removed these elements, so the reply must list them.
                     if reply.outcome.is_info() {
                         taken.extend(list.into_iter().map(|element| match element {
                             Value::String(name) => large_value_number(&name),

@@ -1,5 +1,8 @@
-//! The register workload on the bundled node. Some integers are stored as large values, which are
-//! verified when they are read back.
+//! The register workload on the bundled node.
+//!
+//! Some integers are stored as large values: long strings that encode the integer, and whose
+//! corruption is detected when they are read back. Each method returns `Err` with a `fail` or
+//! `info` reply.
 
 use super::{RaftClient, get, ok};
 use crate::target::Reply;
@@ -14,8 +17,9 @@ pub(super) fn name(key: Key) -> String {
     format!("register/{}", key.0)
 }
 
-/// Returns the integer that `stored` represents: the integer itself, that of an intact large value,
-/// or else a placeholder, which is noted in `foreign`.
+/// Returns the integer that `stored` represents: the integer itself, or that of an intact large
+/// value. Anything else becomes a negative integer, which no client writes, and is noted in
+/// `foreign`.
 pub(super) fn decode(stored: Value, foreign: &mut ForeignValues) -> Value {
     let mut value = stored
         .as_str()

@@ -22,6 +22,7 @@ use target_node::protocol::{
 /// The key of the counter that holds the last generated ID.
 const IDS: &str = "ids";
 
+/// Returns the condition of a transaction that `key` has the value or the version `target`.
 pub(super) fn equal(key: String, target: GuardTarget) -> Guard {
     Guard {
         key,
@@ -75,6 +76,8 @@ impl RaftClient {
             operation,
             ("read" | "write" | "cas", Some(_)) | ("add" | "read-set", None)
         );
+        // Any other operation may need several requests. They end shortly before the worker's
+        // timeout, so that this client can still tell whether the operation may have taken effect.
         self.until = (!is_basic).then(|| Instant::now() + self.deadline * 9 / 10);
         match operation {
             ("read", Some(key)) => self.read_register(key).await,
@@ -155,6 +158,7 @@ impl RaftClient {
         self.post("kv/add", &request).await
     }
 
+    /// Executes `then` atomically if all `guards` hold, and checks that the response belongs to it.
     pub(super) async fn transact(
         &self,
         guards: Vec<Guard>,
@@ -180,6 +184,8 @@ impl RaftClient {
         }
     }
 
+    /// Performs a `txn` request, whose steps are `[function, key, value]`. Returns the steps with
+    /// the values that the reads saw.
     async fn transaction(&self, steps: &Value) -> Result<Reply, Reply> {
         let steps = steps.as_array().into_iter().flatten();
         let with_node_key = |step: &Value| json!([step[0], format!("txn/{}", step[1]), step[2]]);
@@ -226,6 +232,7 @@ impl RaftClient {
                 let reason = format!("insufficient funds: {key} has {current}");
                 return Err(Reply::fail("TOO_LITTLE", reason));
             }
+            // Version 0 means that the key is absent, as it is until the account's first transfer.
             let unchanged = found
                 .cloned()
                 .map_or(GuardTarget::Version(0), GuardTarget::Value);
@@ -247,6 +254,7 @@ impl RaftClient {
     /// Acquires a lock. The fencing token is the log index of the write, which only increases.
     async fn acquire(&self, key: Key, holder: &Value) -> Result<Reply, Reply> {
         let lock = format!("lock/{}", key.0);
+        // Version 0 means that the key is absent.
         let free = equal(lock.clone(), GuardTarget::Version(0));
         let take = MicroOp::Write {
             key: lock,

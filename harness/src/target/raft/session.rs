@@ -1,5 +1,9 @@
 //! The `add-once` operation: sends one write twice in a new session, with other session activity
 //! interleaved.
+//!
+//! A session lets the node recognize a repeated write by its sequence number, `seq`, so the write
+//! must take effect only once. With `acked_below`, the client allows the node to forget the
+//! responses to all earlier sequence numbers.
 
 use super::{RaftClient, SET, ok};
 use crate::target::Reply;
@@ -26,15 +30,17 @@ enum Interleaving {
     /// The next write is sent between the two copies and acknowledges the first, so the second copy
     /// looks like a delayed duplicate.
     Acknowledged,
+    /// The session is kept alive between the two copies.
     KeptAlive,
+    /// The session is closed between the two copies.
     Closed,
 }
 
 impl Interleaving {
     /// Derives the interleaving from `element`, so that the same seed produces the same requests.
     fn of(element: &Value) -> Self {
-        // Each worker's elements increase by a fixed stride. With a prime modulus, a worker still
-        // cycles through all interleavings, unless the stride is a multiple of it.
+        // The elements of one worker are a fixed distance apart. The modulus is prime, so that each
+        // worker still gets all interleavings, unless that distance is a multiple of 7.
         match element.as_u64().unwrap_or(0) % 7 {
             1 => Self::NextFirst,
             2 => Self::NextBetween,
@@ -86,6 +92,7 @@ impl RaftClient {
         Ok(ok(Value::Null, &response.meta))
     }
 
+    /// Sends the request that `interleaving` calls for in the session `id`.
     async fn interleave(&self, id: u64, interleaving: Interleaving) {
         let session = SessionRequest { session: id };
         let acknowledges_first = interleaving == Interleaving::Acknowledged;
