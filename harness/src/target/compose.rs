@@ -243,18 +243,10 @@ fn read_services(all: Option<Value>, project: &mut Project<'_>) -> Result<Vec<Se
         .map(|(name, count, rest)| keys::service(name, count, rest, project));
     let mut services = services.collect::<Result<Vec<Service>, String>>()?;
 
-    // An entry of `links` gives the linked service another host name.
-    let links = Vec::from_iter(services.iter().flat_map(|service| service.links.clone()));
-    for service in &mut services {
-        let aliases = links.iter().filter(|(other, _)| *other == service.name);
-        service
-            .hostnames
-            .extend(aliases.map(|(_, alias)| alias.clone()));
-        if let Some(other) = service
-            .dependencies
-            .keys()
-            .find(|name| !declared.contains(*name))
-        {
+    add_link_aliases(&mut services);
+    for service in &services {
+        let mut dependencies = service.dependencies.keys();
+        if let Some(other) = dependencies.find(|name| !declared.contains(*name)) {
             let name = &service.name;
             let other = quote(&**other);
             return Err(format!(
@@ -263,6 +255,18 @@ fn read_services(all: Option<Value>, project: &mut Project<'_>) -> Result<Vec<Se
         }
     }
     Ok(services)
+}
+
+/// Gives each service the aliases under which the `links` of other services refer to it.
+fn add_link_aliases(services: &mut [Service]) {
+    let links = Vec::from_iter(services.iter().flat_map(|service| service.links.clone()));
+    for service in services {
+        for (linked, alias) in &links {
+            if *linked == service.name {
+                service.hostnames.push(alias.clone());
+            }
+        }
+    }
 }
 
 /// Applies the configuration of each service's image, and looks for test commands.

@@ -123,57 +123,36 @@ fn front<'a, 'b>(
     standard: Option<u16>,
 ) -> Option<&'b Group<'a>> {
     // If some groups have the port of the client's protocol, consider only those.
-    let has_standard_port = |group: &&&Group<'_>| {
-        let is_standard = |candidate: &Candidate| Some(candidate.port.number) == standard;
-        Ports::of(group, None, all)
-            .candidates()
-            .iter()
-            .any(is_standard)
-    };
-    let matching = Vec::from_iter(servers.iter().filter(has_standard_port).copied());
-    let servers = if matching.is_empty() {
-        servers
-    } else {
-        &matching
-    };
-    if let [only] = servers {
+    let mut candidates = servers.to_vec();
+    candidates.retain(|group| has_port(group, standard, all));
+    if candidates.is_empty() {
+        candidates = servers.to_vec();
+    }
+    if let [only] = candidates[..] {
         return Some(only);
     }
 
-    // Keep the groups whose ports are most exposed (a published port ranks above one that is only
-    // declared), unless they are the back end of another group.
-    let exposure = |group: &Group<'_>| {
-        let ports = group.services.iter().flat_map(|service| &service.ports);
-        ports.map(|port| port.exposure).max()
-    };
-    let best_exposure = servers.iter().map(|group| exposure(group)).max()?;
+    // Keep the groups whose ports are most exposed, unless they are the back end of another group.
+    // Being used by a single, less exposed service does not count: that may be an application,
+    // which is itself a client.
+    let best_exposure = candidates.iter().map(|group| exposure(group)).max()?;
     let is_most_exposed = |group: &Group<'_>| exposure(group) == best_exposure;
-    let uses = |a: &Group<'_>, b: &Group<'_>| {
-        let mut pairs = a
-            .services
-            .iter()
-            .flat_map(|a| b.services.iter().map(move |b| (a, b)));
-        !std::ptr::eq(a, b) && pairs.any(|(a, b)| a.uses(b))
-    };
-    // Being used does not make a group a back end if the user is a single, less exposed service:
-    // that may be an application, which is itself a client.
     let is_back_end = |group: &Group<'_>| {
-        servers
+        candidates
             .iter()
             .any(|other| uses(other, group) && (is_most_exposed(other) || other.size() > 1))
     };
-    let fronts = Vec::from_iter(
-        servers
-            .iter()
-            .filter(|group| is_most_exposed(group) && !is_back_end(group)),
-    );
-    let [&front] = fronts[..] else {
+    let mut fronts = candidates.clone();
+    fronts.retain(|group| is_most_exposed(group) && !is_back_end(group));
+    let [front] = fronts[..] else {
         return None;
     };
 
     // One candidate remains. It is accepted only if no other group is as plausible.
     let representative = front.services[0];
-    let mut others = servers.iter().filter(|group| !std::ptr::eq(**group, front));
+    let mut others = candidates
+        .iter()
+        .filter(|group| !std::ptr::eq(**group, front));
     let is_clear = if is_follower(representative) {
         false
     } else if front.size() > 1 {
@@ -189,6 +168,29 @@ fn front<'a, 'b>(
             && !others.any(|group| is_most_exposed(group) || is_rival(group, representative, all))
     };
     is_clear.then_some(front)
+}
+
+/// Returns true if `number` is given, and is one of the ports of `group`.
+fn has_port(group: &Group<'_>, number: Option<u16>, all: &[Service]) -> bool {
+    let ports = Ports::of(group, None, all);
+    ports
+        .candidates()
+        .iter()
+        .any(|candidate| Some(candidate.port.number) == number)
+}
+
+/// Returns the rank of the most exposed port that `group` declares. A port that is published on the
+/// host ranks above one that is only in `expose`.
+fn exposure(group: &Group<'_>) -> Option<Exposure> {
+    let ports = group.services.iter().flat_map(|service| &service.ports);
+    ports.map(|port| port.exposure).max()
+}
+
+/// Returns true if the groups differ, and a service of `user` depends on one of `used` or names it.
+fn uses(user: &Group<'_>, used: &Group<'_>) -> bool {
+    let is_same = user.contains(&used.services[0].name);
+    let uses_member = |service: &Service| used.services.iter().any(|member| service.uses(member));
+    !is_same && user.services.iter().copied().any(uses_member)
 }
 
 /// Returns true if the name or the image of `service` has one of the words in [`FOLLOWERS`].

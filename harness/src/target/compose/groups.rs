@@ -181,75 +181,97 @@ fn words_without_hosts(value: &str, is_identity: bool, all: &[Service]) -> BTree
     BTreeSet::from_iter(kept.flat_map(words))
 }
 
+/// Returns true if `value`, a setting of `service`, names the host of another service.
+fn names_other_service(service: &Service, value: &str, all: &[Service]) -> bool {
+    addresses(value)
+        .any(|address| is_known_host(address.host, all) && !service.has_host(address.host))
+}
+
+/// Returns true if `value` has the host of a service together with a port.
+fn has_host_and_port(value: &str, all: &[Service]) -> bool {
+    addresses(value).any(|address| address.port.is_some() && is_known_host(address.host, all))
+}
+
+/// Returns true if several nodes with the image of `service` have `value` for the setting `name`.
+fn is_shared(name: &str, value: Option<&String>, service: &Service, all: &[Service]) -> bool {
+    let similar = all.iter().filter(|other| other.origin == service.origin);
+    let holders = similar.filter(|other| other.settings.values.get(name) == value);
+    holders.map(|holder| holder.count).sum::<u32>() > 1
+}
+
+/// Returns true if `value` only turns something on or off.
+fn is_switch(value: &str) -> bool {
+    // The leading space admits the empty text of a bare flag or an absent setting.
+    is_among(&value.to_lowercase(), " true false yes no on off 0 1")
+}
+
 /// Returns true if the setting `name` gives the two services different roles, as `MODE=primary`,
 /// `--shard=2` or a `--replicaof db1` on one side does, but not `NODE_ID=2`. `share_name_stem`
-/// says that their names differ only in a counter.
+/// is true if their names differ only in a counter. The first rule below that applies decides.
 fn defines_role(name: &str, pair: [&Service; 2], share_name_stem: bool, all: &[Service]) -> bool {
+    let [a, b] = pair;
     let values = pair.map(|service| service.settings.values.get(name));
-    let is_host = |host: &str| is_known_host(host, all);
+    let [text_a, text_b] = values.map(|value| value.map_or("", String::as_str));
 
     // Some settings never select a role. One that is named like a host is probably an element of
     // a list of peers in a configuration file.
-    let is_peer = || is_host(name) && !is_among(name, ROLES);
-    if values[0] == values[1] || has_word(name, JOINING) || has_word(name, PER_REPLICA) || is_peer()
-    {
+    if values[0] == values[1] || has_word(name, JOINING) || has_word(name, PER_REPLICA) {
+        return false;
+    }
+    if is_known_host(name, all) && !is_among(name, ROLES) {
         return false;
     }
 
     // A setting such as `MODE` selects a role, unless its value only says how the node joins.
-    let texts = values.map(|value| value.map_or("", String::as_str));
     if ends_with_word(name, SELECTORS) {
-        let is_joining = texts.iter().any(|text| has_word(text, JOINING));
-        return !is_joining && !words(texts[0]).eq(words(texts[1]));
+        let is_joining = has_word(text_a, JOINING) || has_word(text_b, JOINING);
+        return !is_joining && !words(text_a).eq(words(text_b));
     }
 
-    // A setting such as `--shard` puts the services into different sets of nodes.
-    let names_other = |index: usize| {
-        addresses(texts[index])
-            .any(|address| is_host(address.host) && !pair[index].has_host(address.host))
-    };
-    let is_set_in_both = !values.contains(&None);
-    let names_peer = names_other(0) || names_other(1);
-    // For each of the two values: whether several nodes of this image have it.
-    let is_value_shared = values.map(|value| {
-        let similar = all
-            .iter()
-            .filter(|service| service.origin == pair[0].origin);
-        let holders = similar.filter(|service| service.settings.values.get(name) == value);
-        holders.map(|service| service.count).sum::<u32>() > 1
-    });
-    // A value that no two nodes share may identify a node instead of a set, except for a shard.
-    let is_set_name = is_value_shared.contains(&true) || has_word(name, "shard");
-    if names_set(name) && is_set_in_both && !names_peer && is_set_name {
+    let is_in_both = !values.contains(&None);
+    let names_peer = names_other_service(a, text_a, all) || names_other_service(b, text_b, all);
+    let [is_shared_a, is_shared_b] = values.map(|value| is_shared(name, value, a, all));
+    let is_either_shared = is_shared_a || is_shared_b;
+
+    // A setting such as `--shard` puts the services into different sets of nodes. A value that no
+    // two nodes share may identify a node instead of a set, except for a shard.
+    let is_set_name = is_either_shared || has_word(name, "shard");
+    if names_set(name) && is_in_both && !names_peer && is_set_name {
         return true;
     }
 
     // Values that differ only in numbers and host names belong to replicas.
     let is_identity = has_word(name, IDENTITIES);
-    let [words_a, words_b] = texts.map(|text| words_without_hosts(text, is_identity, all));
-    if is_set_in_both && words_a == words_b {
+    let words_a = words_without_hosts(text_a, is_identity, all);
+    let words_b = words_without_hosts(text_b, is_identity, all);
+    if is_in_both && words_a == words_b {
         return false;
     }
 
     // A word for a role decides, as in `--master=true`, `--replicaof db1` or the value `standby`.
-    // The leading space below admits the empty text of a bare flag or an absent setting.
-    let is_switch = |text: &&str| is_among(&text.to_lowercase(), " true false yes no on off 0 1");
-    let switches_role = texts.iter().all(is_switch) && ends_with_word(name, ROLES);
-    let follows_peer = names_peer && !is_set_in_both && has_word(name, ROLES);
+    let switches_role = is_switch(text_a) && is_switch(text_b) && ends_with_word(name, ROLES);
+    let follows_peer = names_peer && !is_in_both && has_word(name, ROLES);
     let mut differing_words = words_a.symmetric_difference(&words_b);
     let names_role = !is_identity && differing_words.any(|word| is_among(word, ROLES));
     if switches_role || follows_peer || names_role {
         return true;
     }
 
-    // Any other difference counts, unless the setting only names a peer or identifies the node.
-    let has_host_and_port = |index: usize| {
-        addresses(texts[index]).any(|address| address.port.is_some() && is_host(address.host))
+    // A setting that only names a peer or identifies the node does not select a role.
+    let identifies_node = if is_in_both {
+        is_identity && !is_either_shared
+    } else {
+        has_host_and_port(text_a, all) || has_host_and_port(text_b, all)
     };
-    let identifies_node = is_set_in_both && is_identity && !is_value_shared.contains(&true)
-        || !is_set_in_both && (has_host_and_port(0) || has_host_and_port(1));
-    let is_optional_within_set = || !is_set_in_both && name_same_set(pair[0], pair[1]);
-    // Numbered services count as replicas, unless each of the two values has several nodes.
-    let splits_into_groups = || !is_value_shared.contains(&false) && !is_optional_within_set();
-    !names_peer && !identifies_node && (!share_name_stem || splits_into_groups())
+    if names_peer || identifies_node {
+        return false;
+    }
+
+    // Any other difference separates services with unrelated names. Numbered services count as
+    // replicas, unless each of the two values has several nodes. Even then, an optional setting
+    // does not separate services that name the same shard or cluster.
+    if !share_name_stem {
+        return true;
+    }
+    is_shared_a && is_shared_b && (is_in_both || !name_same_set(a, b))
 }

@@ -244,11 +244,12 @@ impl Keys<'_, '_> {
         Ok((names, addresses))
     }
 
-    /// Returns the variables of `env_file` and `environment`.
-    fn environment(&mut self) -> Result<BTreeMap<String, String>, String> {
+    /// Returns the variables in the files that `env_file` lists.
+    fn env_files(&mut self) -> Result<BTreeMap<String, String>, String> {
         let (key, files) = self.take("env_file");
         let mut env = BTreeMap::new();
         for mut file in list(files) {
+            // An entry is a path, or a mapping with `path` and options.
             let mut is_required = true;
             let mut format = None;
             if let Value::Object(mut options) = file {
@@ -278,8 +279,14 @@ impl Keys<'_, '_> {
                 read.map_err(|problem| format!("{key}: {problem}"))?;
             }
         }
+        Ok(env)
+    }
 
-        // The entries of `environment` take precedence over those of the files.
+    /// Returns the variables of `env_file` and of `environment`, which takes precedence.
+    fn environment(&mut self) -> Result<BTreeMap<String, String>, String> {
+        let mut env = self.env_files()?;
+
+        // `environment` is a mapping, or a list of `NAME=VALUE` and `NAME`.
         let (key, entries) = self.take("environment");
         let entries = match entries {
             Some(Value::Array(_)) => Map::from_iter(texts(&key, entries)?.iter().map(|entry| {
@@ -346,6 +353,7 @@ impl Keys<'_, '_> {
         let (key, entries) = self.take(name);
         let mut ports = Vec::new();
         for entry in list(entries) {
+            // An entry is a string, or a mapping with `target`, `published` and `protocol`.
             let short = entry
                 .get("target")
                 .unwrap_or(&entry)

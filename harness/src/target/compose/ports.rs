@@ -70,14 +70,20 @@ impl Candidate {
     }
 }
 
-/// Returns the ports of `service`, which is in `group`, in descending order of exposure.
-fn candidates(service: &Service, group: &Group<'_>, all: &[Service]) -> Vec<Candidate> {
+/// The ports that the settings of a service name as its own.
+struct NamedPorts {
+    /// Each port, with the name of the setting and the scheme of the address.
+    labels: Vec<(u16, String)>,
+    /// The ports that the service advertises to clients as being on localhost.
+    loopbacks: BTreeSet<u16>,
+}
+
+fn named_ports(service: &Service) -> NamedPorts {
     let is_own_host = |host: &str| {
         // The leading space matches the empty host of `:8080`.
         is_among(host, " 0.0.0.0 HOSTNAME") || is_among(host, LOOPBACK) || service.has_host(host)
     };
 
-    // Find the ports that the service's own settings name.
     let mut labels = Vec::new();
     let mut loopbacks = BTreeSet::new();
     for (name, value) in &service.settings.values {
@@ -100,8 +106,14 @@ fn candidates(service: &Service, group: &Group<'_>, all: &[Service]) -> Vec<Cand
             }
         }
     }
+    NamedPorts { labels, loopbacks }
+}
 
-    // Add the declared ports, those of the image, and those that other services use.
+/// Returns the ports of `service`, which is in `group`, in descending order of exposure.
+fn candidates(service: &Service, group: &Group<'_>, all: &[Service]) -> Vec<Candidate> {
+    let NamedPorts { labels, loopbacks } = named_ports(service);
+
+    // Combine the declared ports, those of the image, and those that are named or used.
     let uses = uses(service, group, all);
     let exposed = service.image_ports.iter().flatten();
     let exposed = exposed.map(|number| Port::new(*number, Exposure::Image));
@@ -245,13 +257,8 @@ impl Ports {
         );
 
         // The protocol's port applies, unless the evidence points to another one.
-        let varies_by_member = |number| {
-            self.corresponding(number)
-                .iter()
-                .any(|port| *port != number)
-        };
         let suggests_other_port = |candidate: &&Candidate| {
-            candidate.is_favored() || varies_by_member(candidate.port.number)
+            candidate.is_favored() || self.varies_by_member(candidate.port.number)
         };
         let confirms_usual = |candidate: &&Candidate| {
             Some(candidate.port.number) == usual
@@ -286,11 +293,18 @@ impl Ports {
             // lower number. The defaults of a program follow no such convention.
             (_, [_, other]) => {
                 let is_first = best.is_declared() && best.number < other.port.number;
-                is_first && varies_by_member(best.number) && !other.is_used
+                is_first && self.varies_by_member(best.number) && !other.is_used
             }
             _ => false,
         };
         is_chosen.then_some(best.number)
+    }
+
+    /// Returns true if some service has another port in place of the reference's port `number`.
+    fn varies_by_member(&self, number: u16) -> bool {
+        self.corresponding(number)
+            .iter()
+            .any(|port| *port != number)
     }
 
     /// Returns true if every service is likely to listen on `candidate`, which is one of the

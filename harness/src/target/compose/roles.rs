@@ -52,12 +52,16 @@ pub(super) fn write(
     let mut text = writer.lists(import);
 
     for group in groups {
-        let name =
-            (group.services.len() > 1).then(|| claim_name(&prefix(group), "group", &mut taken));
-        import.notes.extend(name.as_ref().map(|name| {
+        // A group needs a name of its own only if it has several roles.
+        let mut group_name = None;
+        if group.services.len() > 1 {
+            let name = claim_name(&prefix(group), "group", &mut taken);
             let members = group.members();
-            format!("{members} are alike, so they form the group {name}, which needs a majority")
-        }));
+            import.notes.push(format!(
+                "{members} are alike, so they form the group {name}, which needs a majority"
+            ));
+            group_name = Some(name);
+        }
 
         for service in &group.services {
             let storage = &storage[&*service.name];
@@ -65,21 +69,23 @@ pub(super) fn write(
             // Clients connect to the services in `entrances`. If they need a port that is unknown,
             // 0 is written, which the user must replace.
             let entrance = entrances.get(&*service.name);
-            let port = match entrance.filter(|port| port.is_some() || !import.has_test_commands) {
-                Some(port) => Some(port.unwrap_or(0)),
-                None if is_job => None,
-                None => listening_port(service, group, services),
+            let port = match entrance {
+                Some(Some(port)) => Some(*port),
+                Some(None) if !import.has_test_commands => Some(0),
+                _ if is_job => None,
+                _ => listening_port(service, group, services),
             };
 
             let after = writer.start_order(service, group, import);
             let ready = writer.templates(&service.health_command());
             // Whether the service exists only to run Antithesis test commands.
-            let only_tests = service.kind == Kind::Client && service.has_test_commands;
-            let only_tests = only_tests && import.has_test_commands;
+            let only_tests = service.kind == Kind::Client
+                && service.has_test_commands
+                && import.has_test_commands;
 
             let placement = [
                 ("count", Some(service.count.into())),
-                ("group", name.clone().map(Value::from)),
+                ("group", group_name.clone().map(Value::from)),
                 ("port", port.map(|port| u32::from(port).into())),
                 ("serves_clients", entrance.is_none().then_some(false.into())),
                 ("one_shot", is_job.then_some(true.into())),

@@ -172,31 +172,12 @@ impl Attachment {
         directory: &Path,
         import: &mut Import,
     ) -> Result<Option<Self>, String> {
-        let (kind, source, target, is_read_only) = match entry {
-            Value::Object(mut options) => {
-                let mut take =
-                    |name| text(key, options.remove(name)).map(Option::unwrap_or_default);
-                let kind = take("type")?;
-                let source = take("source")?;
-                let target = take("target")?;
-                let is_read_only = take("read_only")? == "true";
-                import.ignore_rest(&format!("{key}[{target}]"), &options);
-                (kind, source, target, is_read_only)
-            }
-            short => {
-                // The short syntax is `[SOURCE:]TARGET[:MODES]`.
-                let short = text(key, Some(short))?.unwrap_or_default();
-                let (source, rest) = short.split_once(':').unwrap_or(("", &short));
-                let (target, modes) = rest.split_once(':').unwrap_or((rest, ""));
-                let is_read_only = modes.split(',').any(|mode| mode == "ro");
-                (
-                    String::new(),
-                    source.to_owned(),
-                    target.to_owned(),
-                    is_read_only,
-                )
-            }
-        };
+        let Entry {
+            kind,
+            source,
+            target,
+            is_read_only,
+        } = Entry::parse(key, entry, import)?;
 
         if !target.starts_with('/') {
             let target = quote(&*target);
@@ -231,6 +212,49 @@ impl Attachment {
             target,
             is_read_only,
         }))
+    }
+}
+
+/// An entry of `volumes` as it is written. A missing field is empty.
+struct Entry {
+    /// The `type`, such as `bind` or `tmpfs`, which only the long syntax has.
+    kind: String,
+    source: String,
+    target: String,
+    is_read_only: bool,
+}
+
+impl Entry {
+    /// Reads an entry of the list `key`, which is a mapping or a string `[SOURCE:]TARGET[:MODES]`.
+    fn parse(key: &str, entry: Value, import: &mut Import) -> Result<Self, String> {
+        match entry {
+            Value::Object(mut options) => {
+                let mut take =
+                    |name| text(key, options.remove(name)).map(Option::unwrap_or_default);
+                let kind = take("type")?;
+                let source = take("source")?;
+                let target = take("target")?;
+                let is_read_only = take("read_only")? == "true";
+                import.ignore_rest(&format!("{key}[{target}]"), &options);
+                Ok(Entry {
+                    kind,
+                    source,
+                    target,
+                    is_read_only,
+                })
+            }
+            short => {
+                let short = text(key, Some(short))?.unwrap_or_default();
+                let (source, rest) = short.split_once(':').unwrap_or(("", &short));
+                let (target, modes) = rest.split_once(':').unwrap_or((rest, ""));
+                Ok(Entry {
+                    kind: String::new(),
+                    source: source.to_owned(),
+                    target: target.to_owned(),
+                    is_read_only: modes.split(',').any(|mode| mode == "ro"),
+                })
+            }
+        }
     }
 }
 
