@@ -225,6 +225,7 @@ impl RaftClient {
         let seen = seen.map_err(|reply| reply.harmless_if(true))?;
         let mut guards = Vec::new();
         let mut writes = Vec::new();
+        // The second transaction writes both balances, provided that neither has changed since.
         for ((key, op), moved) in accounts.into_iter().zip(&seen.ops).zip([-amount, amount]) {
             let found = value_read(op);
             let current = found.and_then(Value::as_i64).unwrap_or(INITIAL_BALANCE);

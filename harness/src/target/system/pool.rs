@@ -206,7 +206,7 @@ impl PooledClient {
             return Ok(response.reply);
         }
 
-        // A number in the wrong notation, such as a string, is always the client's own mistake.
+        // A number in the wrong notation, such as a string, is always a bug of the client.
         let result = response.reply.outcome.ok();
         let has_result = result.is_some();
         let may_be_from_server =

@@ -126,24 +126,7 @@ impl Program {
         let name = format!("client program `{}`", command.join(" "));
         let failed = |error| ClientError::new(format!("cannot start {name}: {error}"));
         let mut process = Process::start(command, node, log).map_err(failed)?;
-        let problem = match process.first_line(ready_timeout).await {
-            Ok(Some(line)) if line.trim_ascii() == b"ready" => None,
-            Ok(Some(line)) => {
-                let line = String::from_utf8_lossy(&line);
-                Some(format!(
-                    "must print `ready` as its first line, got {line:?}"
-                ))
-            }
-            Ok(None) => {
-                let exit = process.describe_exit().await;
-                Some(format!("exited before it printed `ready` ({exit})"))
-            }
-            Err(_) => Some(format!(
-                "did not print `ready` within {ready_timeout:?}{}",
-                overload_hint()
-            )),
-        };
-        if let Some(problem) = problem {
+        if let Err(problem) = await_ready(&mut process, ready_timeout).await {
             return Err(ClientError::new(format!("{name} {problem}")));
         }
         let (requests, queue) = mpsc::unbounded_channel();
@@ -209,6 +192,27 @@ impl Program {
     }
 }
 
+/// Waits until `process` prints `ready`. The error completes a sentence about the program.
+async fn await_ready(process: &mut Process, ready_timeout: Duration) -> Result<(), String> {
+    match process.first_line(ready_timeout).await {
+        Ok(Some(line)) if line.trim_ascii() == b"ready" => Ok(()),
+        Ok(Some(line)) => {
+            let line = String::from_utf8_lossy(&line);
+            Err(format!(
+                "must print `ready` as its first line, got {line:?}"
+            ))
+        }
+        Ok(None) => {
+            let exit = process.describe_exit().await;
+            Err(format!("exited before it printed `ready` ({exit})"))
+        }
+        Err(_) => Err(format!(
+            "did not print `ready` within {ready_timeout:?}{}",
+            overload_hint()
+        )),
+    }
+}
+
 /// A request that was written to the program and awaits a response.
 struct PendingRequest {
     line: String,
@@ -234,7 +238,7 @@ impl ProgramTask {
     /// Forwards requests and responses until the program fails or all its handles are dropped.
     async fn run(mut self, mut requests: mpsc::UnboundedReceiver<QueuedRequest>) {
         let mut extended_until = Instant::now();
-        // The missed deadline, if the program was idle at the previous look after missing it.
+        // The missed deadline, if the program was idle when it was last examined after missing it.
         let mut idle_after = None;
         loop {
             self.count_sender.send_replace(self.pending.len());

@@ -277,18 +277,24 @@ fn mount_directory(
             let partial = data.join(".new-volume");
             root::remove(&partial)?;
             copy_durably(initial, &partial)?;
-            // The volume gets the owner that it has in the image, unless the donor belongs to a
-            // user other than root.
-            let given = donor.and_then(|source| source.metadata().ok());
-            let given = given.filter(|metadata| metadata.uid() != 0);
-            let ownership = given.map_or_else(|| target.metadata(), Ok)?;
-            set_owner(&partial, owner.map(|_| (ownership.uid(), ownership.gid())))?;
+            let ids = volume_owner(donor.as_deref(), &target)?;
+            set_owner(&partial, owner.and(Some(ids)))?;
             fs::rename(partial, &volume)?;
             File::open(&data)?.sync_all()?;
         }
         bind(&volume, &target)?;
     }
     Ok(())
+}
+
+/// Returns the user and group of a new volume: those of the `donor` that it is copied from, unless
+/// that belongs to root, and otherwise those of the directory `target` that it covers.
+fn volume_owner(donor: Option<&Path>, target: &Path) -> io::Result<(u32, u32)> {
+    let metadata = match donor.map(Path::metadata) {
+        Some(Ok(metadata)) if metadata.uid() != 0 => metadata,
+        _ => target.metadata()?,
+    };
+    Ok((metadata.uid(), metadata.gid()))
 }
 
 /// Copies the contents of `initial` into the directory `shared`, unless that has an entry.
