@@ -16,16 +16,21 @@ use std::path::{Path, PathBuf};
 /// One entry of `volumes`, `tmpfs`, `configs` or `secrets`.
 pub(super) struct Attachment {
     pub(super) source: Source,
+    /// The path in the container.
     pub(super) target: String,
     is_read_only: bool,
 }
 
+/// The thing that is mounted.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Source {
+    /// A volume without a name, which belongs to one container.
     Anonymous,
+    /// A tmpfs.
     Memory,
     Named(String),
-    /// A path of the machine whose contents the run does not use, or which has none.
+    /// A path of the machine that is missing, is empty or has old data. An empty volume replaces
+    /// it.
     Unused(PathBuf),
     /// A file, which may be missing.
     File(PathBuf),
@@ -167,30 +172,12 @@ impl Attachment {
         directory: &Path,
         import: &mut Import,
     ) -> Result<Option<Self>, String> {
-        let (kind, source, target, is_read_only) = match entry {
-            Value::Object(mut options) => {
-                let mut take =
-                    |name| text(key, options.remove(name)).map(Option::unwrap_or_default);
-                let kind = take("type")?;
-                let source = take("source")?;
-                let target = take("target")?;
-                let is_read_only = take("read_only")? == "true";
-                import.ignore_rest(&format!("{key}[{target}]"), &options);
-                (kind, source, target, is_read_only)
-            }
-            short => {
-                let short = text(key, Some(short))?.unwrap_or_default();
-                let (source, rest) = short.split_once(':').unwrap_or(("", &short));
-                let (target, modes) = rest.split_once(':').unwrap_or((rest, ""));
-                let is_read_only = modes.split(',').any(|mode| mode == "ro");
-                (
-                    String::new(),
-                    source.to_owned(),
-                    target.to_owned(),
-                    is_read_only,
-                )
-            }
-        };
+        let Entry {
+            kind,
+            source,
+            target,
+            is_read_only,
+        } = Entry::parse(key, entry, import)?;
 
         if !target.starts_with('/') {
             let target = quote(&*target);
@@ -204,6 +191,7 @@ impl Attachment {
             "tmpfs" => Source::Memory,
             _ if source.is_empty() => Source::Anonymous,
             _ if kind != "bind" && !source.starts_with(['.', '/', '~']) => Source::Named(source),
+            // A missing path is taken for a file if the names on both sides look like a file's.
             _ if !path.exists()
                 && has_file_extension(&path)
                 && has_file_extension(target.as_ref()) =>
@@ -227,6 +215,49 @@ impl Attachment {
     }
 }
 
+/// An entry of `volumes` as it is written. A missing field is empty.
+struct Entry {
+    /// The `type`, such as `bind` or `tmpfs`, which only the long syntax has.
+    kind: String,
+    source: String,
+    target: String,
+    is_read_only: bool,
+}
+
+impl Entry {
+    /// Reads an entry of the list `key`, which is a mapping or a string `[SOURCE:]TARGET[:MODES]`.
+    fn parse(key: &str, entry: Value, import: &mut Import) -> Result<Self, String> {
+        match entry {
+            Value::Object(mut options) => {
+                let mut take =
+                    |name| text(key, options.remove(name)).map(Option::unwrap_or_default);
+                let kind = take("type")?;
+                let source = take("source")?;
+                let target = take("target")?;
+                let is_read_only = take("read_only")? == "true";
+                import.ignore_rest(&format!("{key}[{target}]"), &options);
+                Ok(Entry {
+                    kind,
+                    source,
+                    target,
+                    is_read_only,
+                })
+            }
+            short => {
+                let short = text(key, Some(short))?.unwrap_or_default();
+                let (source, rest) = short.split_once(':').unwrap_or(("", &short));
+                let (target, modes) = rest.split_once(':').unwrap_or((rest, ""));
+                Ok(Entry {
+                    kind: String::new(),
+                    source: source.to_owned(),
+                    target: target.to_owned(),
+                    is_read_only: modes.split(',').any(|mode| mode == "ro"),
+                })
+            }
+        }
+    }
+}
+
 /// Returns the location of the machine's `path`, which is relative to `directory`.
 fn locate(path: &str, directory: &Path) -> PathBuf {
     let path = match (path.strip_prefix("~/"), std::env::home_dir()) {
@@ -241,7 +272,8 @@ fn extension(path: &Path) -> Option<&str> {
     path.extension()?.to_str()
 }
 
-/// Returns true if the name of `path` suggests a regular file.
+/// Returns true if the name of `path` suggests a regular file, unlike `conf.d`, `docker.sock` or
+/// `data.1`.
 fn has_file_extension(path: &Path) -> bool {
     let is_format =
         |suffix: &str| suffix.starts_with(char::is_alphabetic) && !["d", "sock"].contains(&suffix);
