@@ -47,8 +47,9 @@ pub(crate) fn main(
     targets: &Targets,
     provider: Option<&Arc<dyn Provider>>,
 ) -> ExitCode {
-    // `git bisect run` would interpret the default code of a usage error as a bad commit.
-    let rejection = |exit: Exit| match exit {
+    // `git bisect run` would take the usual exit code of a usage error to mean a bad commit, so a
+    // rejected command line with `--bisect` aborts the bisection instead.
+    let rejection_code = |exit: Exit| match exit {
         Exit::Usage if args.iter().any(|arg| arg == "--bisect") => replay::ABORT_BISECTION,
         _ => exit.code(),
     };
@@ -57,11 +58,11 @@ pub(crate) fn main(
         Ok(cli) => cli.command,
         Err(mut error) => {
             suggest_own_flag(&mut error, &Cli::command(), args);
-            return rejection(report_clap_error(&hide_old_flag(error), args)).into();
+            return rejection_code(report_clap_error(&hide_old_flag(error), args)).into();
         }
     };
     if let Err(failure) = command.complete(targets) {
-        return rejection(failure.report()).into();
+        return rejection_code(failure.report()).into();
     }
     execute(command, targets, provider)
 }
@@ -89,6 +90,8 @@ fn report_clap_error(error: &clap::Error, args: &[OsString]) -> Exit {
     }
 }
 
+/// Calls the subcommand. The arms with `return` produce their own exit code; the others produce an
+/// [`Exit`], or a [`Failure`] that is printed here.
 fn execute(command: Command, targets: &Targets, provider: Option<&Arc<dyn Provider>>) -> ExitCode {
     let exit = match command {
         Command::Run(args) if args.runs.is_some() || args.campaign.budget.is_some() => {

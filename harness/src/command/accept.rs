@@ -1,4 +1,7 @@
 //! `ordeal accept`: adds the findings of runs to a file of known findings.
+//!
+//! A *finding* is a distinct violation in a run, and its *signature* identifies it across runs. An
+//! *entry* of the file *covers* the findings that it matches, which then no longer fail a run.
 
 use crate::args::AcceptArgs;
 use crate::campaign::StoredCampaign;
@@ -23,7 +26,7 @@ struct FailedRun {
     verdict: Verdict,
 }
 
-/// The file to which the entries go.
+/// The file to which the new entries are added.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Destination {
     path: PathBuf,
@@ -50,6 +53,7 @@ pub(crate) fn accept(args: &AcceptArgs) -> Result<Exit, Failure> {
     let old_length = file.text().trim_end().len();
 
     let mut text = String::new();
+    // Add entries to `file` in memory, and describe each in `text`.
     let observed = uncovered(&mut runs, &file, args);
     for (entry, signatures) in propose(&observed, &template(args)) {
         let comment = match circumstances(&signatures) {
@@ -77,13 +81,13 @@ pub(crate) fn accept(args: &AcceptArgs) -> Result<Exit, Failure> {
         let added = file.text()[old_length..].trim_start();
         let _ = write!(text, "\nThis would be added to {shown}:\n\n{added}");
     } else {
-        // A link to a shared file stays a link.
+        // `replace` would overwrite a symbolic link, so write to the file that it points to.
         let resolved = path.canonicalize().unwrap_or_else(|_| path.clone());
         confined::replace(&resolved, file.text()).map_err(Failure::writing(path))?;
         text += &closing_advice(&destination);
     }
 
-    text.insert_str(0, &narrowings(&runs));
+    text.insert_str(0, &narrowing_notes(&runs));
     Ok(exit_after_printing(print(&text), Exit::Valid))
 }
 
@@ -136,6 +140,7 @@ fn destination(args: &AcceptArgs, runs: &[FailedRun]) -> Result<Destination, Fai
         let path = args.known.clone().or_else(|| adjacent.clone());
         let path = path.unwrap_or_else(|| KNOWN_FILE.into());
 
+        // Runs read a file automatically if it has the default name and is next to a `target.toml`.
         let directory = std::path::absolute(&path).ok();
         let directory = directory.and_then(|path| path.parent()?.canonicalize().ok());
         let is_beside_target =
@@ -154,7 +159,8 @@ fn destination(args: &AcceptArgs, runs: &[FailedRun]) -> Result<Destination, Fai
     }
 }
 
-/// Returns the findings of `runs` that `args` select, and that `file` does not cover.
+/// Returns the findings of `runs` that `args` select, and that `file` does not cover. Also updates
+/// each run's verdict to mark the findings that `file` covers.
 fn uncovered(runs: &mut [FailedRun], file: &KnownFile, args: &AcceptArgs) -> Vec<Observed> {
     let kinds = Vec::from_iter(args.kinds.iter().map(|name| AnomalyKind::named(name)));
     let today = Date::today();
@@ -197,7 +203,8 @@ fn circumstances(signatures: &BTreeSet<Signature>) -> Option<String> {
     (!each.is_empty()).then(|| each.join("; ").trim_end().to_owned())
 }
 
-/// Describes a new entry, and what it hides.
+/// Describes a new entry for the user: where its findings were seen, and which future findings it
+/// will hide. An entry without a message matches by kind, so it can hide other bugs too.
 fn describe(entry: &KnownEntry, signatures: &BTreeSet<Signature>) -> String {
     let mut text = format!("{}\n", entry.kind);
     if let Some(circumstances) = circumstances(signatures) {
@@ -230,8 +237,9 @@ fn describe(entry: &KnownEntry, signatures: &BTreeSet<Signature>) -> String {
     text
 }
 
-/// Says how to narrow the entries that cover findings of `runs` by a less exact message.
-fn narrowings(runs: &[FailedRun]) -> String {
+/// Returns a note for each entry that covers a finding of `runs` although its message is less exact
+/// than the finding's. The note says how to make the entry match fewer findings.
+fn narrowing_notes(runs: &[FailedRun]) -> String {
     let findings = runs.iter().flat_map(|run| &run.verdict.findings);
     let advice =
         findings.filter_map(|finding| finding.known.as_ref()?.narrowing(&finding.signature));

@@ -1,4 +1,7 @@
 //! Shows the commands that a plan embeds, and asks for approval before they are executed.
+//!
+//! A plan file can come from someone else, and can name any program. The *record* ([`Approvals`])
+//! is a directory of this user that holds the text of all commands that are approved already.
 
 use crate::custom::Definition;
 use crate::failure::Failure;
@@ -27,9 +30,11 @@ pub(super) enum Origin {
 impl Origin {
     /// Returns the origin of the commands that result from applying `flags` to the plan `file`.
     pub(super) fn of(flags: &Draft, file: &Draft) -> Self {
+        // Each of these is true if the file supplies the setting, and no flag overrides it.
         let has_system = file.system.is_some() && flags.system.is_none();
         let has_binary = file.node_binary.is_some() && flags.node_binary.is_none();
-        // A flag can name a command or a file to write, as PostgreSQL's `archive_command` does.
+        // A node flag can name a command or a file to write, as PostgreSQL's `archive_command`
+        // does.
         let has_flags = file.node_flags.is_some() && flags.node_flags.is_none();
         let has_custom =
             file.custom.is_some() && flags.workload.is_none() && flags.custom.is_none();
@@ -45,12 +50,14 @@ impl Origin {
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub(super) struct Commands {
     node_binary: Option<PathBuf>,
-    /// The flags, except for those that the system lists as random alternatives.
+    /// The nodes' flags, except for those that the target itself offers for a seed to choose from.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     node_flags: Vec<String>,
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     options: BTreeMap<String, String>,
+    /// The contents of the target's `target.toml`.
     system: Option<Description>,
+    /// The user-defined workload, which has programs of its own.
     custom: Option<Definition>,
 }
 
@@ -106,7 +113,7 @@ impl Commands {
             system.programs.values_mut().for_each(PathBuf::clear);
         }
 
-        // A check executes only the workload, which is therefore approved separately.
+        // `ordeal check` executes only the workload's programs, so the workload has its own entry.
         let workload = Commands::of_workload(target.custom.take());
         for part in [target, workload] {
             if part != Commands::default() {
@@ -165,9 +172,11 @@ fn record() -> Approvals {
     Approvals::locate(|name| std::env::var_os(name))
 }
 
-/// Returns true if the commands of `plan` are the user's own or approved. New commands from a plan
-/// file are printed first, and the user is asked if there is a terminal. `yes` approves them
-/// without asking.
+/// Decides whether the commands of `plan` may run. New commands from a plan file are printed first,
+/// and the user is asked if there is a terminal. `yes` approves them without asking.
+///
+/// Returns true if the commands are the user's own or approved. Returns false if there is no
+/// terminal to ask at: the commands may then run, but no approval is recorded.
 ///
 /// # Errors
 /// If the user declines, or cannot be asked about the commands of an external cluster.
@@ -176,12 +185,13 @@ pub(super) fn admit(plan: &Plan, origin: Origin, yes: bool) -> Result<bool, Fail
         return Ok(true);
     };
     if origin == Origin::User {
-        // Without a record, the user is merely asked when the plan is run again.
+        // If this write fails, the user is merely asked when the stored plan is run again.
         let _ = commands.add_to(&record());
         return Ok(true);
     }
 
-    // Commands that can reach an external cluster never run unapproved.
+    // A plan that needs no sandbox acts on an external cluster. Its commands never run unapproved,
+    // so the lack of a terminal counts as a refusal.
     let unattended_answer = (!plan.capabilities().needs_sandbox).then_some(false);
     let answer = || {
         if yes {
@@ -231,7 +241,8 @@ pub(super) fn permit_faults(plan: &Plan, is_allowed: bool) -> Result<(), Failure
     )))
 }
 
-/// Implements [`admit`]. `answer` returns the user's decision, or `None` without a terminal.
+/// Prints `commands` and calls `answer`, unless `record` already holds them. `answer` returns the
+/// user's decision, or `None` without a terminal. The result is as for [`admit`].
 fn confirm(
     commands: &Commands,
     record: &Approvals,
@@ -289,6 +300,7 @@ pub(super) fn approve_stored(directory: &Path) {
         return;
     }
     let yes = true;
+    // With `Origin::User`, this only adds the commands to the record.
     let _ = admit(&plan, Origin::User, yes);
 }
 

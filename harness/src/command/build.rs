@@ -1,4 +1,7 @@
 //! Determines which build of its target a plan would test on this machine.
+//!
+//! A *build* identifies the code under test: a version, a commit, the uncommitted changes, and
+//! checksums of the target's files. Results from different builds must not be combined.
 
 mod repository;
 
@@ -19,7 +22,7 @@ use std::time::Instant;
 const COMMIT_VARIABLES: [&str; 3] = ["ORDEAL_COMMIT", "GITHUB_SHA", "CI_COMMIT_SHA"];
 
 /// Returns the build with which a run of `plan` would start. This executes the target's `version`
-/// command, so the plan must have been admitted.
+/// command, so call it only after `approval::admit` has allowed the plan's commands.
 ///
 /// # Errors
 /// If an image of the target is unavailable, or that command uses up the `limit`.
@@ -35,7 +38,8 @@ pub(super) fn of_plan(
     identify(&plan, &plan.resolve_target(targets), limit)
 }
 
-/// Returns the build of `parts`, which are the target of `plan`. Its images must have been fetched.
+/// Returns the build of the target of `plan`. `parts` is that target in its resolved form, whose
+/// images must have been fetched.
 ///
 /// # Errors
 /// If the target's `version` command uses up the `limit`.
@@ -61,6 +65,7 @@ pub(super) fn identify(plan: &Plan, parts: &Parts, limit: Option<Span>) -> Resul
     })
 }
 
+/// Runs the target's `version` command, if it has one. Fails if that takes the whole `limit`.
 fn installed_version(parts: &Parts, limit: Option<Span>) -> Result<Option<String>, Failure> {
     let start = Instant::now();
     let version = parts.programs.installed_version(limit.map(|limit| limit.0));
@@ -77,8 +82,10 @@ fn installed_version(parts: &Parts, limit: Option<Span>) -> Result<Option<String
     }
 }
 
-/// Adds the files that `tested` has loaded to `current`, as they are now, so that the two can be
-/// compared without a run. Files that `current` already has keep their checksums.
+/// Gives `current` today's checksum of each file that the nodes of the `tested` build loaded.
+///
+/// Only a run reveals which programs and libraries its nodes load, so this is how the two builds
+/// are compared without a new run. Files that `current` already has keep their checksums.
 pub(super) fn add_loaded_files(current: &mut Build, tested: &Build) {
     for name in tested.loaded.names() {
         if !current.loaded.contains(name) {
@@ -88,6 +95,7 @@ pub(super) fn add_loaded_files(current: &mut Build, tested: &Build) {
     }
 }
 
+/// Returns one digest of all the target's files, and the checksum of each.
 fn identify_files(plan: &Plan) -> (Digest, Checksums) {
     if let Some(system) = &plan.cluster.system {
         return system.identify(&plan.cluster.options);

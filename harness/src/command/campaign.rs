@@ -1,4 +1,7 @@
 //! `ordeal campaign` and `ordeal run --runs`: executes many runs and summarizes them.
+//!
+//! A *case* is one run of a campaign, and a *shard* is the part of the cases that one machine
+//! executes. *Regressions* are stored plans of earlier bugs, which run before the seeded cases.
 
 mod rejudge;
 mod runner;
@@ -33,9 +36,11 @@ struct Request<'a> {
     directory: &'a Path,
     options: &'a CampaignOptions,
     shard: Shard,
+    /// Whether the commands come from the user, or from a file that may need approval.
     origin: Origin,
     /// Whether the user approves all commands.
     yes: bool,
+    /// Whether the user allows faults on an external cluster.
     allow_faults: bool,
 }
 
@@ -60,6 +65,7 @@ pub(crate) fn campaign(args: &CampaignArgs, targets: &Targets) -> Result<Exit, F
     }
 
     let request = Request {
+        // A campaign directory may come from someone else, so its commands need approval.
         origin: if args.file.is_dir() {
             Origin::Plan
         } else {
@@ -78,6 +84,7 @@ pub(crate) fn campaign(args: &CampaignArgs, targets: &Targets) -> Result<Exit, F
 /// Executes the run that `args` describes with consecutive seeds: `--runs` of them, or else as many
 /// as fit into `--budget`.
 pub(crate) fn many(args: &RunArgs, targets: &Targets) -> Result<Exit, Failure> {
+    // Without `--runs`, the number of runs is open, so they cannot be divided into shards.
     let shard = match args.runs {
         Some(_) => selected_shard(&args.campaign)?,
         None => Shard::ALL,
@@ -115,6 +122,7 @@ fn selected_shard(options: &CampaignOptions) -> Result<Shard, Failure> {
     }
 }
 
+/// Returns the campaign that repeats the run in `args` with consecutive seeds.
 fn with_seeds(args: &RunArgs, shard: Shard) -> Result<Campaign, Failure> {
     if args.dry_run {
         let why = "--runs and --budget cannot be combined with --dry-run";
@@ -157,6 +165,7 @@ fn with_seeds(args: &RunArgs, shard: Shard) -> Result<Campaign, Failure> {
 }
 
 impl Request<'_> {
+    /// Resumes or starts the campaign, executes its runs, and publishes the summary.
     fn execute(mut self, targets: &Targets) -> Result<Exit, Failure> {
         let started = Instant::now();
         let options = self.options;
@@ -177,6 +186,7 @@ impl Request<'_> {
         let state =
             start::resume_or_archive(directory, current, &known, &schedule, &self.campaign)?;
 
+        // An error in `result` is reported last, so that the finished runs are still summarized.
         let runner = CampaignRunner::new(directory, &self.campaign, options, state, started)?;
         runner.announce(&schedule, &resume);
         let result = runner.work(&schedule)?;
@@ -189,6 +199,7 @@ impl Request<'_> {
         let skipped = summary.unfinished(&entries.own);
         let why_incomplete = stop.describe(!skipped.is_empty(), &resume);
 
+        // Record whether repeating the command should resume this shard, or test again.
         state.is_unfinished = stop.is_early() || summary.exits().contains(&Exit::Harness);
         if !state.is_unfinished {
             state.finished.insert(self.shard.to_string());
@@ -197,10 +208,12 @@ impl Request<'_> {
             (CASES, campaign::to_lines(&entries.all)),
             (STATE, state.to_json()),
         ];
+        // `ordeal merge` uses this list to distinguish runs that lacked time from missing runs.
         if stop.is_by_time() && !skipped.is_empty() {
             files.push((SKIPPED, campaign::to_lines(skipped)));
         }
 
+        // The summary labels each finding as new or recurring, relative to the baseline campaign.
         let baseline = baseline.or_else(|| StoredCampaign::previous(directory));
         let name = name_of(directory);
         let view = CampaignView::new(&name, &summary, &state, baseline.as_ref());
@@ -235,7 +248,8 @@ impl Request<'_> {
             None => Vec::new(),
         };
 
-        // A regression's plan can bring node flags, options and a workload of its own.
+        // A regression's plan file can bring node flags, options and a workload of its own, so its
+        // commands always count as coming from a plan.
         let origins = seeded.iter().map(|case| (case, self.origin));
         let origins = origins.chain(regressions.iter().map(|case| (case, Origin::Plan)));
         let mut seen = Vec::new();

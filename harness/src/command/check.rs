@@ -60,6 +60,7 @@ pub(crate) fn check(args: &CheckArgs) -> Exit {
     };
 
     for path in subjects {
+        // If the check fails and the file looks like another kind, such as a plan, say so instead.
         // The history reader has its own advice for Jepsen's results.
         let accepted = [FileKind::History, FileKind::JepsenResults];
         let explain = |failure| misplaced(path, &accepted).map_or(failure, Failure::usage);
@@ -106,6 +107,8 @@ pub(super) fn truncated_line_warning(line: usize) -> String {
     format!("ignored line {line}: the last line is truncated (its writer may have been killed)")
 }
 
+/// Checks one argument with the most specific method that applies: as a finished run, with a
+/// user-defined workload, as the history of a built-in workload, or else against a model.
 fn check_path(path: &Path, args: &CheckArgs) -> Result<CheckedFile, Failure> {
     if let Some(run) = run::finished_run(path, args) {
         return run::check(&run, args);
@@ -148,7 +151,8 @@ fn check_other_history(
     }
 
     let mut result = check_file(path, &args.options())?;
-    // Some Maelstrom runs have the results of their last polls only in the text history.
+    // Some Maelstrom runs of the log workload have the results of their last polls only in
+    // `history.txt`. Use that file instead if it has the same model and number of events.
     if details::lacks_poll_results(&result.finding)
         && let Some(text) = text_history(argument, path)
         && let Ok(complete) = check_file(&text, &args.options())
@@ -287,6 +291,8 @@ fn check_run_history(
 
     let mut results = Vec::new();
     let mut last_pass = Pass::default();
+    // Each check holds its state in memory, so a long history is read several times, each time for
+    // a few of the checks.
     for group in checks.chunks(checks_per_pass(checks.len(), estimate_events(path))) {
         // Return the memory of the previous checks to the OS, which matters for long histories.
         release_free_memory();
@@ -303,6 +309,8 @@ fn check_run_history(
     let explanation = explanations.reduce(|all, next| format!("{all}\n{next}"));
     let findings = results.into_iter().map(|result| result.finding);
     let mut findings: Vec<Finding> = findings.collect();
+    // Read the file again to add the operations that the findings refer to. A pipe cannot be
+    // reread.
     if path.is_file() {
         let reopen = || open_jsonl(path).map(|lines| lines.flatten().map(|(_, event)| Ok(event)));
         attach_operations(&mut findings, reopen)?;

@@ -3,6 +3,8 @@
 //! It touches only what a run's `sandbox.json` names: the outer process, the pid namespace and its
 //! init process, or else the mark of the run's processes. Each is identified by its start time too,
 //! because pids are reused. Processes are never matched by name.
+//!
+//! A run without namespaces has a *mark* instead: a number that all its processes inherit.
 
 mod retention;
 
@@ -163,6 +165,8 @@ fn orphaned_resources(directory: &Path) -> Result<Vec<OrphanedResource>, String>
         return Ok(link.into_iter().collect());
     }
     if name.starts_with(retention::REMOVED) {
+        // An earlier `ordeal clean` renamed this run to delete it. If the lock is free, that
+        // command was interrupted.
         let is_free = lock_directory(directory).is_ok_and(|held| held.is_some());
         let half_removed = is_free.then(|| OrphanedResource::Directory(directory.to_owned()));
         return Ok(half_removed.into_iter().collect());
@@ -188,7 +192,8 @@ fn orphaned_resources(directory: &Path) -> Result<Vec<OrphanedResource>, String>
         orphans.push(OrphanedResource::Marked(mark));
     }
 
-    // No process of the run is visible from here, but one still holds the directory's lock.
+    // If no process of the run is visible but its directory is locked, the run is still in progress
+    // where this process cannot see it, such as in another container.
     let is_running_elsewhere =
         orphans.is_empty() && lock_directory(directory).is_ok_and(|held| held.is_none());
 
@@ -204,10 +209,12 @@ fn orphaned_resources(directory: &Path) -> Result<Vec<OrphanedResource>, String>
     Ok(orphans)
 }
 
-/// Returns true if the run's outer process is alive. If the run is in a container, the process has
-/// a different pid here, and is found as the parent of the init process.
+/// Returns true if the run's outer process, which the user started, is alive. If the run is in a
+/// container, that process has a different pid here, and is found as the parent of the init
+/// process.
 fn is_running(processes: &RunProcesses) -> bool {
     let is_outer = |pid: u32| {
+        // `NSpid` lists the process's pid in each nested namespace, the innermost last.
         let pid_in_namespace = status(pid, "NSpid:").and_then(|pids| pids.last().copied());
         pid_in_namespace == Some(processes.outer.pid)
             && ProcessIdentity::of(pid).is_some_and(|process| process.at == processes.outer.at)

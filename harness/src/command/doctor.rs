@@ -1,4 +1,6 @@
 //! `ordeal doctor`: tests which faults can be injected on this machine.
+//!
+//! Each *row* is the result of one probe: a trial of one class of faults with one backend.
 
 use crate::args::RESULTS;
 use crate::output::console::{exit_after_printing, print, print_error_line};
@@ -15,6 +17,7 @@ use ordeal_nemesis::sandbox;
 use std::path::Path;
 use std::{fs, process};
 
+/// The text of the table's `sandbox` line if ordeal runs as root.
 const AS_ROOT: &str = "yes  as root";
 
 /// Prints the result of each test, and whether a default `ordeal run` works here. If it does not,
@@ -44,7 +47,8 @@ pub(crate) fn doctor() -> Exit {
     exit_after_printing(printed, exit)
 }
 
-/// Enters the sandbox that a run would use. Returns its description, its kind and the tests.
+/// Enters the sandbox that a run would use, and probes the faults in it. Returns the text of the
+/// table's `sandbox` line, the kind of sandbox, and the probes' results.
 fn examine() -> Result<(String, SandboxSetting, Vec<Row>), Box<dyn std::error::Error>> {
     if let Some(obstacle) = namespace_obstacle()? {
         let margin = " ".repeat(16);
@@ -76,15 +80,18 @@ fn default_run(rows: &[Row], sandbox: SandboxSetting) -> Result<Vec<FaultClass>,
         sandbox: Some(sandbox),
         ..Draft::default()
     };
+    // A fixed seed makes the answer repeatable.
     let fixed_seed = || 2;
     let plan = validate(draft, &Targets::default(), fixed_seed);
     let mut plan = plan.map_err(|error| error.to_string())?;
 
+    // Admin commands are sent to the target, so they need nothing from the machine.
     let is_available = |class: &FaultClass| {
         let mut rows = rows.iter().filter(|row| row.fault == *class);
         class.uses_admin_commands() || rows.any(Row::is_available)
     };
     let mut left_out = Vec::from_iter(plan.injection.excluded_faults.keys().copied());
+    // Each pass generates the faults again without one unavailable class, until the plan has none.
     while let Some(class) = plan
         .classes()
         .into_keys()

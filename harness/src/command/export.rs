@@ -36,6 +36,7 @@ fn convert(args: &ExportArgs) -> Result<Exit, Failure> {
     let ahead: Vec<Event> = ahead.collect::<Result<_, _>>()?;
     require_known_order(path, &reading)?;
 
+    // Write the buffered events first, and then stream the rest.
     let is_empty = ahead.is_empty();
     let mut lines = EdnLines::with_lookahead(&ahead);
     let mut ahead = ahead.into_iter().map(Ok);
@@ -68,8 +69,8 @@ fn convert(args: &ExportArgs) -> Result<Exit, Failure> {
     flushed.or_else(|error| handle_write_error(&error))
 }
 
-/// Fails if an ignored time contradicts the events so far. The export would omit that time, and
-/// present the order of the lines as certain.
+/// Fails if a field that the reader ignores looks like a time, and contradicts the order of the
+/// events read so far. The export would omit that field, and present the order as certain.
 fn require_known_order(path: &Path, reading: &EventReader) -> Result<(), Failure> {
     let Some(field) = contradicting_time(reading) else {
         return Ok(());

@@ -1,4 +1,7 @@
 //! `ordeal heal`: replays the undo log of a run against an external cluster.
+//!
+//! No sandbox cleans up an external cluster, so a run lists its active faults in an *undo log*. If
+//! the run is killed, this command heals the faults that are still listed.
 
 use super::approval;
 use super::run::runtime_failure;
@@ -55,8 +58,8 @@ fn replay(args: &HealArgs, targets: &Targets) -> Result<Exit, Failure> {
     let scratch = TemporaryDirectory::create()?;
     let runtime = Runtime::new().map_err(runtime_failure)?;
 
-    // A heal may miss its fault if an address is unknown, and a command that still runs may inject
-    // the fault later. In both cases, the entries must stay in the undo log.
+    // Healing may miss a fault if a node's address is unknown, and a leftover command of the run
+    // may inject a fault after it was healed. In both cases, heal but keep the log's entries.
     let addresses = resolve_addresses(&plan);
     let have_commands_ended = await_commands(&run, &plan);
     let is_certain = have_commands_ended && addresses.iter().all(Option::is_some);
@@ -68,6 +71,7 @@ fn replay(args: &HealArgs, targets: &Targets) -> Result<Exit, Failure> {
         scratch.path(),
         &runtime,
     )?;
+    // The killed run may have left a partial last line, which must be ended before appending.
     let log = UndoLog::open(&run).and_then(|log| log.end_line().map(|()| log));
     let mut exit = Exit::Valid;
     for undo in &pending.faults {
@@ -116,7 +120,8 @@ fn approve_commands(args: &HealArgs, run: &Path, plan: &mut Plan) -> Result<(), 
     approval::require(plan, args.yes)
 }
 
-/// Waits for the commands that have outlived the run. Returns false if one exceeds its timeout.
+/// Waits for the commands that have outlived the run, which hold a lock on [`COMMANDS_LOCK`] while
+/// they execute. Returns false if one exceeds its timeout.
 fn await_commands(run: &Path, plan: &Plan) -> bool {
     let Ok(lock) = confined::open(&run.join(COMMANDS_LOCK)) else {
         return true;
@@ -170,7 +175,8 @@ fn with_substitutes(addresses: Vec<Option<Ipv4Addr>>) -> Vec<Ipv4Addr> {
         .collect()
 }
 
-/// Prepares `directory` for the commands of the valid `plan`.
+/// Prepares `directory` as the working place of the target's heal commands, and returns the means
+/// to run them. `plan` must have been validated.
 fn commands(
     mut plan: Plan,
     addresses: Vec<Ipv4Addr>,
@@ -178,7 +184,7 @@ fn commands(
     directory: &Path,
     runtime: &Runtime,
 ) -> Result<Commands, Failure> {
-    // The faults may keep the version command from working.
+    // Skip the target's `version` command, which the active faults may keep from working.
     if let Some(system) = &mut plan.cluster.system {
         system.version.clear();
     }

@@ -1,4 +1,7 @@
 //! Finds and reads the known findings that apply to a plan.
+//!
+//! A *known finding* is a violation that the user has accepted with an entry in a `known.toml`. It
+//! is still reported, but does not fail a run.
 
 use crate::config::file_kind::{FileKind, misplaced};
 use crate::evidence::Evidence;
@@ -22,8 +25,10 @@ pub(super) fn file_for(plan: &Plan, named: Option<&Path>) -> Option<PathBuf> {
     named.map(Path::to_owned).or_else(adjacent)
 }
 
-/// Returns the path next to the `target.toml` of a run, if that target is on this machine. The run
-/// directory is untrusted, so its path alone does not determine the file that is written.
+/// Returns the path for known findings next to the `target.toml` that a run recorded.
+///
+/// The run directory is untrusted, and `ordeal accept` writes to this path. It is therefore
+/// returned only if that `target.toml` exists here and has the name of the run's target.
 pub(super) fn file_of_run(evidence: &Evidence) -> Option<PathBuf> {
     let file = Path::new(evidence.record.target_file.as_ref()?);
     let name = Description::name_in(file)?;
@@ -37,8 +42,9 @@ pub(super) fn read(path: &Path) -> Result<KnownFile, Failure> {
     })
 }
 
-/// Returns the entries about the target of `plan`, including expired ones, and prints warnings.
-/// `others` are the further plans of the same command.
+/// Returns the entries about the target of `plan`, including expired ones, and prints the file's
+/// warnings. `others` are the further plans of the same command, whose targets and workloads the
+/// file may also name.
 ///
 /// # Errors
 /// If the file is unreadable or invalid.
@@ -62,6 +68,8 @@ pub(super) fn listed(
     Ok(file.entries)
 }
 
+/// Returns the targets and workloads that an entry may name: the built-in ones and those of
+/// `plans`.
 fn valid_names(plans: &[&Plan]) -> ValidNames {
     let built_in = Targets::default();
     let targets = plans.iter().map(|plan| plan.cluster.target.as_str());

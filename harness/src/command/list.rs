@@ -17,6 +17,7 @@ pub(crate) fn list(theme: Option<&str>, targets: &Targets) -> Exit {
     exit_after_printing(print(&text), Exit::Valid)
 }
 
+/// Formats every section of the list.
 fn all(targets: &Targets) -> String {
     let mut out = section(
         "targets",
@@ -62,6 +63,7 @@ fn all(targets: &Targets) -> String {
     out += &section("scenarios", plan::summaries());
 
     for target in targets.iter() {
+        // These are the admin commands that the target supports without any node flags.
         let commands = target.orders(&[]).into_iter();
         let commands: Vec<String> = commands.map(|kind| kind.to_string()).collect();
         let supported = if commands.is_empty() {
@@ -98,6 +100,7 @@ fn served_by_each(targets: &Targets) -> Vec<(String, Vec<WorkloadName>)> {
         .map(|target| (target.name().to_owned(), target.serves()));
     let built_in_systems = built_in_systems(targets).map(|system| (system.name, system.workloads));
     let all = own.chain(built_in_systems).map(|(name, served)| {
+        // A mix combines workloads, so it needs a target that supports more than one.
         let can_run = |workload: &WorkloadName| {
             served.contains(workload) || (workload.is_mix() && served.len() > 1)
         };
@@ -107,13 +110,15 @@ fn served_by_each(targets: &Targets) -> Vec<(String, Vec<WorkloadName>)> {
     all.collect()
 }
 
+/// Formats `title`, followed by an aligned line for each name and its summary.
 fn section(
     title: &str,
     lines: impl IntoIterator<Item = (impl AsRef<str>, impl Display)>,
 ) -> String {
     let lines: Vec<_> = lines.into_iter().collect();
     let lengths = lines.iter().map(|(name, _)| name.as_ref().len());
-    let width = lengths.fold(22, usize::max);
+    let width_min = 22;
+    let width = lengths.fold(width_min, usize::max);
     let mut out = format!("{title}\n");
     for (name, summary) in lines {
         out += &format!("  {:<width$} {summary}\n", name.as_ref());

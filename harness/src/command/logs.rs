@@ -20,7 +20,8 @@ use std::path::Path;
 /// The length of the intervals that are read and printed at a time, in nanoseconds.
 const SLICE_NS: u64 = 1_000_000_000;
 
-/// Prints the logs. Those of a run that has not finished come without its faults.
+/// Prints the lines of all nodes in order of time, between the run's events, such as its faults. A
+/// run that has not finished has no such events yet.
 pub(crate) fn logs(args: &LogsArgs) -> Result<Exit, Failure> {
     let shown = printable::path(&args.run);
     let no_run = || {
@@ -52,6 +53,7 @@ pub(crate) fn logs(args: &LogsArgs) -> Result<Exit, Failure> {
     let during = args.around.map_or(Time(0)..Time(u64::MAX), |time| {
         let time = nanos(time);
         let within = nanos(args.within);
+        // The added nanosecond includes the end of the interval.
         Time(time.saturating_sub(within))..Time(time.saturating_add(within).saturating_add(1))
     });
 
@@ -115,7 +117,8 @@ fn events(path: &Path) -> (Vec<Entry>, NodeNames) {
     })
 }
 
-/// Calls `visit` with consecutive parts of the interval `rest`, which bounds the memory.
+/// Calls `visit` with consecutive parts of the interval `rest`, so that only one part's lines are
+/// in memory at a time. Each part ends [`SLICE_NS`] after its first output, which skips idle time.
 fn in_slices(
     logs: &NodeLogs,
     mut rest: Range<Time>,

@@ -1,4 +1,7 @@
 //! `ordeal maelstrom`: runs the plan that Maelstrom's flags describe, or one of its nodes.
+//!
+//! Maelstrom is Jepsen's workbench for small distributed programs. `maelstrom test` accepts its
+//! flags, and the harness starts the hidden `maelstrom node` once per node.
 
 use super::{campaign, run};
 use crate::args::{Cli, Command, MaelstromCommand};
@@ -27,7 +30,7 @@ pub(super) fn maelstrom(command: &MaelstromCommand, targets: &Targets) -> ExitCo
     run_args.results.clone_from(&args.results);
     run_args.dry_run = args.dry_run;
 
-    // Many published command lines have this typo.
+    // Many published command lines have a typographic dash in place of a flag's hyphens.
     if let Some(argument) = args
         .arguments
         .iter()
@@ -45,6 +48,8 @@ pub(super) fn maelstrom(command: &MaelstromCommand, targets: &Targets) -> ExitCo
     if args.jepsen.test_count == 1 || args.dry_run {
         return run::run(&run_args, targets, None).code().into();
     }
+    // `--test-count` becomes a campaign that behaves like Jepsen: one run at a time, all on this
+    // machine, until the first violation.
     run_args.runs = Some(args.jepsen.test_count);
     let options = &mut run_args.campaign;
     options.shard = Some(Shard::ALL);

@@ -49,8 +49,9 @@ impl NameCompletions<'_> {
         let subcommands = command
             .get_subcommands()
             .filter(|subcommand| !subcommand.is_hide_set());
-        // Visible flags require this group, unless `--runs` is hidden. The others may contain
-        // hidden flags.
+        // clap needs every group that a flag requires, and every member of a group, to exist. So
+        // the group `many` (`--runs` or `--budget`) is copied if `--runs` is visible. Other groups
+        // may contain hidden flags, and are dropped.
         let has_runs = command
             .get_arguments()
             .any(|arg| arg.get_id() == "runs" && !arg.is_hide_set());
@@ -64,6 +65,7 @@ impl NameCompletions<'_> {
             .subcommands(subcommands.map(|subcommand| self.completed_command(subcommand)))
     }
 
+    /// Returns `arg` with the names that it accepts as its possible values, if it takes a name.
     fn completed_arg(&self, command: &Command, arg: &Arg) -> Arg {
         let is_scenario = command.get_name() == "scenario";
         let names: Vec<String> = match arg.get_id().as_str() {

@@ -1,4 +1,7 @@
 //! `ordeal merge`: combines the shards of a campaign into one summary.
+//!
+//! A *shard* is the part of a campaign's runs that one machine executed. Its directory has the list
+//! of all runs, and a *journal* with the outcomes of its own.
 
 use super::summary::{name_of, publish};
 use crate::args::MergeArgs;
@@ -27,9 +30,10 @@ pub(crate) fn merge(args: &MergeArgs) -> Result<Exit, Failure> {
     let baseline = args.baseline.as_deref().map(StoredCampaign::read);
     let baseline = baseline.transpose()?;
 
-    // If the directory cannot be created, the error is reported after the summary.
+    // An error is ignored here, so that the summary is still printed. Writing the files reports it.
     let into = fs::create_dir_all(&args.into).and_then(|()| args.into.canonicalize());
     let into = into.unwrap_or_else(|_| absolute(&args.into));
+    // The kept run directories stay in their shards, so make their paths relative to `into`.
     let mut outcomes = Vec::new();
     for part in &parts {
         let relative_path = relative_path(&into, &part.directory);
@@ -70,8 +74,9 @@ pub(crate) fn merge(args: &MergeArgs) -> Result<Exit, Failure> {
     Ok(publish(&into, &view, files))
 }
 
-/// Checks that two shards, each with the path that names it, have the same runs and tested the same
-/// source. They may have compiled it separately, so different files only get a note.
+/// Checks that the shards `first` and `part` list the same runs, and tested the same version and
+/// commit. Each machine may have compiled that commit itself, so different files only get a note.
+/// The paths are for messages.
 fn require_same_campaign(
     first_path: &Path,
     first: &StoredCampaign,

@@ -9,6 +9,10 @@
 //! Each run is a child process with the plan of `ordeal run --seed N` plus the defect, so the plan
 //! is not adapted to the defect. Outcomes are recorded in a journal, from which the command
 //! resumes.
+//!
+//! A *seeded defect*, or *mutant*, is a deliberate bug that a target can turn on. The *trace* is
+//! the bundled node's report of its own protocol steps. A *black-box* run has the trace off, so
+//! that only clients and process exits can reveal the defect.
 
 mod table;
 
@@ -59,6 +63,7 @@ impl MutantOutcome {
         self.exit == Exit::Violated.code() || self.exit == Exit::NoProgress.code()
     }
 
+    /// Returns true if this is the outcome of `run` with a main phase of `time_ms`.
     fn is_of(&self, run: &MutantRun, time_ms: u64) -> bool {
         self.defect == run.defect
             && self.seed == run.seed
@@ -80,6 +85,7 @@ struct MutantRun {
 fn jobs(args: &MutantsArgs, defects: &[&str]) -> Vec<Vec<MutantRun>> {
     let seeds = args.first_seed..args.first_seed.saturating_add(args.seeds);
     let mut jobs = Vec::new();
+    // `None` stands for the control runs.
     for name in [None].into_iter().chain(defects.iter().copied().map(Some)) {
         let runs = args.black_box_modes().iter().flat_map(|&black_box| {
             seeds.clone().map(move |seed| MutantRun {
@@ -97,20 +103,26 @@ fn jobs(args: &MutantsArgs, defects: &[&str]) -> Vec<Vec<MutantRun>> {
     jobs
 }
 
-/// Returns the runs of `job` that are still needed, given the outcomes in `done`. A hit with the
-/// trace on does not settle the runs without it.
+/// Returns the runs of `job` that are still needed, given the outcomes in `done`.
+///
+/// Once a black-box run has found the defect, no run is needed. If only a run with the trace has
+/// found it, the black-box runs are still needed, because they have less evidence.
 fn remaining(job: &[MutantRun], done: &[MutantOutcome], time_ms: u64) -> Vec<MutantRun> {
     let outcome = |run: &MutantRun| done.iter().find(|outcome| outcome.is_of(run, time_ms));
-    let hits: Vec<_> = job
+    let detections: Vec<_> = job
         .iter()
         .filter_map(outcome)
         .filter(|outcome| outcome.has_found())
         .collect();
-    let is_settled = |run: &MutantRun| hits.iter().any(|hit| hit.black_box || !run.black_box);
-    let open = job
+    let is_settled = |run: &MutantRun| {
+        detections
+            .iter()
+            .any(|found| found.black_box || !run.black_box)
+    };
+    let needed = job
         .iter()
         .filter(|run| outcome(run).is_none() && !is_settled(run));
-    open.cloned().collect()
+    needed.cloned().collect()
 }
 
 /// Runs every defect with every seed, and prints the table of results.
@@ -272,10 +284,12 @@ impl MutantRunner<'_> {
         };
         let generate =
             |draft| plan::validate_with_flags(draft, Draft::default(), self.targets, || run.seed);
+        // The defect is added last, so that the plan is not adapted to it.
         let mut validated = generate(draft.clone())?;
 
-        // A flag replaces the settings that the seed selects, so they are repeated. The plan is
-        // generated again, because its faults must not wait for events.
+        // Without the trace, no fault can wait for a protocol event, so the plan is generated
+        // again. Setting `node_flags` replaces the settings that the seed selected, so the flags
+        // and the cluster size are copied from the first plan.
         if run.black_box {
             let cluster = &validated.plan.cluster;
             let mut node_flags = cluster.node_flags.clone();

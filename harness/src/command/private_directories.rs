@@ -32,8 +32,10 @@ pub(super) fn join_groups(results: &Path) {
     groups.extend(new_groups);
     let has_joined = setgroups(&Vec::from_iter(groups.into_iter().map(Gid::from_raw))).is_ok();
 
+    let is_closed =
+        |directory: &PrivateDirectory| !has_joined || directory.admitted_group.is_none();
     let mut directories = private_ancestors(results).into_iter();
-    if let Some(closed) = directories.find(|it| !has_joined || it.admitted_group.is_none()) {
+    if let Some(closed) = directories.find(is_closed) {
         print_error_line(format_args!(
             "ordeal: warning: a server that does not run as root cannot enter {0}; if one fails \
              to start, pass --results with another place, or run `chmod o+x {0}`",
@@ -45,7 +47,7 @@ pub(super) fn join_groups(results: &Path) {
 /// A directory that does not belong to root, and that is closed to others.
 struct PrivateDirectory {
     path: PathBuf,
-    /// Its group, if that may enter it.
+    /// The directory's group, if members of that group may enter it.
     admitted_group: Option<u32>,
 }
 

@@ -1,5 +1,8 @@
 //! `ordeal replay` measures how often a finding recurs or confirms its fix, and `ordeal shrink`
 //! minimizes its plan.
+//!
+//! A *finding* is a distinct violation in a stored run. A replay runs that run's plan again, and a
+//! *hit* is a new run that has the same finding.
 
 mod comparison;
 mod confirm;
@@ -21,7 +24,8 @@ use confirm::Replay;
 use std::fmt::Write as _;
 use subject::{Subject, deadline, no_signals};
 
-/// The exit code that makes `git bisect run` stop. Any code below 128 would rate the commit.
+/// The exit code that makes `git bisect run` stop: that of a usage error, 64, with the high bit
+/// set. Any code below 128 would mark the commit as good, bad or skipped.
 pub(super) const ABORT_BISECTION: u8 = 128 | 64;
 /// The exit code that makes `git bisect run` skip a commit.
 const SKIP_COMMIT: u8 = 125;
@@ -63,6 +67,8 @@ pub(crate) fn bisect(args: &ReplayArgs, targets: &Targets) -> u8 {
     }
 }
 
+/// Prepares the stored plan for the requested target and disk, and runs it in the mode that `args`
+/// select: pausing at a violation, confirming a fix, or measuring the rate.
 fn execute(args: &ReplayArgs, targets: &Targets) -> Result<Exit, ReplayFailure> {
     let is_confirming = args.confirm || args.bisect;
     let budget = args
@@ -73,10 +79,12 @@ fn execute(args: &ReplayArgs, targets: &Targets) -> Result<Exit, ReplayFailure> 
 
     let subject = Subject::open(&args.rerun)?;
     let plan = subject.plan_on(args.target.as_deref(), &args.options, targets);
+    // The target may be missing or invalid in this commit only.
     let plan = plan.map_err(|failure| ReplayFailure {
         failure,
         is_about_commit: true,
     })?;
+    // A real file system cannot inject every fault of the simulated disk, so some may be omitted.
     let (plan, omitted) = match args.disk {
         Some(disk) => {
             let moved = Variants::of(&plan).on_disk(disk).map_err(Failure::from)?;
@@ -120,6 +128,7 @@ fn measure(replay: &Replay<'_>, args: &ReplayArgs) -> (String, Exit) {
     let report = |tally: &Tally| {
         let Rate { hits, runs } = tally.rate;
         print_error_line(format_args!("{sought} recurred in {hits} of {runs} runs"));
+        // Never cancel the remaining runs, which would bias the rate.
         false
     };
     let (tally, result) = replay.measure_rate(args.times, report);

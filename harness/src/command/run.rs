@@ -75,12 +75,16 @@ pub(super) fn runtime_failure(error: impl Display) -> Failure {
 }
 
 /// Executes `ordeal run` and returns its exit status.
+///
+/// Campaigns and replays start each of their runs as a child process with the hidden flag
+/// `--with-parent`. Such a run must not outlive its parent.
 pub(crate) fn run(args: &RunArgs, targets: &Targets, provider: Option<&Arc<dyn Provider>>) -> Exit {
-    if args
-        .with_parent
-        .is_some_and(|parent| !bind_to_parent(parent))
-    {
-        return Exit::Interrupted(Signal::SIGKILL as u8);
+    if let Some(parent) = args.with_parent {
+        let is_bound = bind_to_parent(parent);
+        if !is_bound {
+            // Exit as if the parent's death had killed this process.
+            return Exit::Interrupted(Signal::SIGKILL as u8);
+        }
     }
     RunCommand::start(args, targets, provider).execute(make_plan, None)
 }
@@ -172,6 +176,9 @@ impl<'a> RunCommand<'a> {
         exit
     }
 
+    /// Takes a run through its stages: build the plan, get permission, set up the site, and run.
+    ///
+    /// Permission precedes the setup, because the setup already executes commands from the plan.
     fn try_execute(&self, make_plan: MakePlan, prompt: Option<Prompt>) -> Result<Exit, Failure> {
         let args = self.args;
         let RequestedPlan {
@@ -179,6 +186,9 @@ impl<'a> RunCommand<'a> {
             is_generated,
             origin,
         } = make_plan(args, self.targets)?;
+
+        // A child run gets a plan with a copy of the target. `--target-file` restores the path of
+        // the original `target.toml`, which locates its known findings and its git repository.
         if args.target_file.is_some()
             && let Some(system) = &mut plan.cluster.system
         {
@@ -190,14 +200,8 @@ impl<'a> RunCommand<'a> {
         }
 
         let interaction = session::interaction(args, &plan, prompt)?;
-        approval::permit_faults(&plan, args.allow_faults)?;
-        let is_approved = match args.with_parent {
-            // The parent has already shown the commands.
-            Some(_) => approval::is_approved(&plan),
-            None => approval::admit(&plan, origin, args.yes)?,
-        };
+        let is_approved = self.obtain_permission(&plan, origin)?;
 
-        // For a local cluster, `set_up` returns in a new process inside the sandbox.
         let options = RunOptions {
             is_generated,
             results: &args.results,
@@ -209,14 +213,19 @@ impl<'a> RunCommand<'a> {
                 interaction.prompt.restore_terminal();
             }
         };
+        // For a local cluster, `set_up` returns in a new process inside the sandbox. The original
+        // process waits inside `set_up`, so a run with a prompt keeps Ctrl-Z blocked there.
         let suspension = interaction.is_some().then(BlockedSuspension::new);
         let (resolved, mut setting) =
             set_up(plan, options, self.targets, self.provider, restore_terminal)?;
         drop(suspension);
 
+        // The run directory has its own copies of the target's programs. Approve those too, so that
+        // the user can repeat the stored plan without another question.
         if is_approved {
             approval::approve_stored(setting.directory.path());
         }
+        // Find a broken program of a user-defined workload before any node starts.
         if let Some(definition) = &resolved.plan.clients.custom {
             custom::try_programs(definition)?;
         }
@@ -229,6 +238,18 @@ impl<'a> RunCommand<'a> {
         self.run_and_conclude(resolved, &setting)
     }
 
+    /// Checks that the user allows the faults and the commands of `plan`. Returns true if the
+    /// commands are approved, and false if they may run only this once, as without a terminal.
+    fn obtain_permission(&self, plan: &Plan, origin: Origin) -> Result<bool, Failure> {
+        approval::permit_faults(plan, self.args.allow_faults)?;
+        match self.args.with_parent {
+            // The parent process has already shown the commands, so only look up its approval.
+            Some(_) => Ok(approval::is_approved(plan)),
+            None => approval::admit(plan, origin, self.args.yes),
+        }
+    }
+
+    /// Prints the plan for `--dry-run`, and the first operations if `--operations` is set.
     fn print_dry_run(
         &self,
         plan: &Plan,
@@ -246,16 +267,19 @@ impl<'a> RunCommand<'a> {
         Ok(exit_after_printing(print_document(&text), Exit::Valid))
     }
 
+    /// Runs the plan, checks its evidence, and publishes the verdict.
     fn run_and_conclude(
         &self,
         resolved: ResolvedPlan,
         setting: &RunSetting,
     ) -> Result<Exit, Failure> {
         let keep_data = self.args.keep_data;
-        let expected_exit = resolved.plan.faults.expected_exit();
+        let plan = &resolved.plan;
+        let expected_exit = plan.faults.expected_exit();
 
-        // An external cluster must be healed, however long that takes.
-        let can_abort = self.provider.is_none() && resolved.plan.capabilities().needs_sandbox;
+        // At `--limit`, the process may simply exit only if a sandbox then removes the cluster. An
+        // external cluster must be healed, however long that takes.
+        let can_abort = self.provider.is_none() && plan.capabilities().needs_sandbox;
         let deadline = can_abort.then(|| Deadline::enforce(setting));
         let runtime = match self.provider {
             None => runtime_with_signals(setting),
@@ -294,8 +318,8 @@ fn header(plan: &ResolvedPlan, setting: &RunSetting) -> String {
     header
 }
 
-/// Publishes the verdict, and returns the exit status. `stored` is the result of writing the
-/// record.
+/// Publishes the verdict, and returns the exit status. `stored` is the result of writing the run's
+/// record, whose error is reported only now so that it cannot hide the verdict.
 fn conclude(
     setting: &RunSetting,
     evidence: &Evidence,
@@ -347,6 +371,7 @@ pub(super) fn fresh_seed() -> u64 {
         .try_next_u32()
         .expect("the kernel provides random numbers");
     let multiple_of_three = random % 333_333 * 3;
+    // The top bit selects the remainder modulo 3.
     let one_or_two = 1 + (random >> 31);
     u64::from(multiple_of_three + one_or_two)
 }
@@ -365,6 +390,7 @@ fn runtime_with_signals(setting: &RunSetting) -> io::Result<Runtime> {
     let interaction = setting.interaction.clone();
     let inside = runtime.enter();
     on_signals(move |signal| {
+        // At a prompt, Ctrl-C cancels the current line, if it can, instead of ending the run.
         if let Some(interaction) = &interaction
             && signal == Signal::SIGINT
             && interaction.prompt.cancel_line()
@@ -417,8 +443,8 @@ async fn run_plan(
     }
 }
 
-/// Writes `course.json` and then checks the evidence. Returns the verdict and the result of the
-/// write.
+/// Writes the run's record to [`RECORD_FILE`] and then checks the evidence. Returns the verdict and
+/// the result of the write, because a run on a full disk still gets its verdict.
 fn store_and_check(
     evidence: &mut Evidence,
     setting: &RunSetting,

@@ -36,7 +36,7 @@ pub(crate) fn publish(
     print: impl FnOnce(&Report<'_>) -> std::io::Result<()>,
 ) -> Result<(), Failure> {
     with_report(dir, evidence, verdict, |view| {
-        // Compress first, because that may free the disk space that the reports need.
+        // Make the nodes' files sparse first, which may free the disk space that the reports need.
         dir.sparsify_node_data();
         let episode_stored = store_episode(dir, &evidence.plan, verdict);
         let stored = store(dir, verdict, view).and(episode_stored);
@@ -55,7 +55,8 @@ pub(crate) fn publish(
     })?
 }
 
-/// Writes a plan with only the episode that `verdict` points to, if it points to one.
+/// Writes a plan with only the episode that `verdict` points to, if it points to one. An episode is
+/// one part of a default run, so that plan repeats the failure sooner.
 fn store_episode(dir: &RunDirectory, plan: &Plan, verdict: &Verdict) -> Result<(), StoreError> {
     if let Some(episode) = &verdict.episode
         && let Some(alone) = Variants::of(plan).with_only_episode(episode.number)
@@ -78,6 +79,7 @@ pub(super) fn with_report<T>(
     let record = &evidence.record;
     let mut names = evidence.plan.node_names();
     let mut verdict = verdict.clone();
+    // Groups collect the anomalies with their causes. An older verdict has none, or guessed causes.
     if verdict.groups.is_empty() || verdict.groups.iter().any(Group::is_from_guesses) {
         verdict.groups = current_groups(&verdict, evidence)?;
     }
@@ -99,7 +101,7 @@ pub(super) fn with_report<T>(
         "" => "ordeal",
         program => program,
     });
-    // The stored plan includes the fault schedule.
+    // The command that reproduces the run uses the stored plan, which includes the fault schedule.
     let plan_path = shell_quote(&format!("{path}/plan.toml"));
     let flags = record.rerun.flags.iter();
     let flags: String = flags

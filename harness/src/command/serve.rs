@@ -171,6 +171,7 @@ async fn download_archive(
     Ok((headers, archive::of(dir)).into_response())
 }
 
+/// Serves the list of a directory inside a run, or else the contents of a file.
 async fn file(
     State(results): State<Arc<ResultsDir>>,
     UrlPath(path): UrlPath<String>,
@@ -182,7 +183,8 @@ async fn file(
     }
     let (path, file) = run_blocking(move || results.file(&path)).await?;
     let content_type = match path.extension().and_then(|end| end.to_str()) {
-        // A page that a node wrote must not run its scripts here.
+        // Nodes can write to a run's subdirectories. A page there is served as text, so that its
+        // scripts do not run.
         Some("html") if !is_below_run(&path) => "text/html; charset=utf-8",
         Some("json") => "application/json",
         _ => "text/plain; charset=utf-8",

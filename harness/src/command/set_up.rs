@@ -1,4 +1,9 @@
 //! Prepares a run: selects its site and its fault backends, and creates its directory.
+//!
+//! The *site* is where the nodes run: in a sandbox on this machine, in an external cluster, or in a
+//! test's simulation (a `Provider`). A *backend* is one mechanism for network or disk faults. A
+//! *probe* tests a backend on this machine, and its result is a `Row` as in `ordeal doctor`. If a
+//! probe fails, the `MachineAdapter` tries to generate the plan's faults again without that class.
 
 use super::doctor::row_text;
 use super::{build, private_directories};
@@ -48,7 +53,7 @@ pub(super) fn set_up(
     cleanup: impl FnOnce(),
 ) -> Result<(ResolvedPlan, RunSetting), Failure> {
     if let Some(system) = &mut plan.cluster.system {
-        // The sandbox has no network.
+        // Fetch the images now, because the sandbox has no access to the network.
         system.fetch_images().map_err(Failure::usage)?;
     }
     let mut parts = plan.resolve_target(targets);
@@ -67,13 +72,14 @@ pub(super) fn set_up(
         parts = site.replace_programs(parts);
         Box::new(site)
     } else if !plan.capabilities().needs_sandbox {
-        // Clients and commands need the user's own network and identity.
+        // An external cluster is reached with the user's own network and identity, so there is no
+        // sandbox to enter.
         Box::new(ExternalSite)
     } else {
         if plan.cluster.system.is_some() {
             private_directories::join_groups(options.results);
         }
-        // Processes outside the sandbox are not visible from inside it.
+        // Identify this process for `ordeal clean` now, because it is not visible from the sandbox.
         let outer = ProcessIdentity::of(std::process::id());
 
         let generated_for = options.is_generated.then_some(&*parts.target);
@@ -166,6 +172,7 @@ fn select_sandbox(adapter: &mut MachineAdapter<'_>) -> Result<SandboxSetting, Fa
     Ok(SandboxSetting::Unprivileged)
 }
 
+/// Enters a sandbox of namespaces, and selects the network and disk backends in it.
 fn set_up_namespaces(
     adapter: &mut MachineAdapter<'_>,
     cleanup: impl FnOnce(),
@@ -174,6 +181,7 @@ fn set_up_namespaces(
     probe_event_holding(adapter, &sandbox)?;
 
     let (network, disk) = select_backends(adapter, |plan| {
+        // Some faults work only with the user-space switch, which then overrides the preference.
         let faults = plan.possible_faults();
         let needs_switch = faults
             .faults
@@ -205,12 +213,13 @@ fn set_up_namespaces(
     Ok((site, choices))
 }
 
-/// Adapts the plan if a fault waits for a protocol event, and this machine has no FUSE.
+/// Adapts the plan if a fault waits for a protocol event, and this machine has no FUSE. Such a
+/// fault holds the node while it writes the event to a FUSE file.
 fn probe_event_holding(adapter: &mut MachineAdapter<'_>, sandbox: &Sandbox) -> Result<(), Failure> {
     if !adapter.plan().possible_faults().holds_events() {
         return Ok(());
     }
-    // The probe of a power loss mounts a FUSE file system.
+    // The probe of a power loss mounts a FUSE file system, so it doubles as a test for FUSE.
     let rows = examine(sandbox, &[FaultClass::PowerLoss].into());
     if let Some(row) = rows.iter().find(|row| !row.is_available()) {
         adapter.hold_no_events(row.reason().unwrap_or_default())?;
@@ -218,6 +227,7 @@ fn probe_event_holding(adapter: &mut MachineAdapter<'_>, sandbox: &Sandbox) -> R
     Ok(())
 }
 
+/// Sets up a run without namespaces, which has only one backend each for the network and the disk.
 fn set_up_unprivileged(
     adapter: &mut MachineAdapter<'_>,
     cleanup: impl FnOnce(),
@@ -237,8 +247,8 @@ fn set_up_unprivileged(
     Ok((LocalSite { isolation, disks }, choices))
 }
 
-/// Returns the backends that `probe` selects for the plan, once all the rows that it returns have
-/// passed. After a failed one, tries again with faults that do not need its class.
+/// Calls `probe`, which selects backends for a plan and returns them with their probes' results. If
+/// a probe failed, generates faults that do not need its class, and calls `probe` again.
 fn select_backends<T>(
     adapter: &mut MachineAdapter<'_>,
     probe: impl Fn(&Plan) -> Result<(T, Vec<Row>), Failure>,
@@ -267,7 +277,8 @@ struct DiskChoice {
     reason: String,
 }
 
-/// Selects the simulated disk if it is available, for a plan that also works without it.
+/// Selects the simulated FUSE disk for a plan that has no need for it but benefits from it, if the
+/// machine supports it.
 fn optional_disk(plan: &Plan, sandbox: &Sandbox) -> Option<DiskChoice> {
     let reason = if plan.wants_skewed_file_times() {
         "fuse: file times follow clock faults"

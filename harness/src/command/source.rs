@@ -41,6 +41,7 @@ pub(super) fn history_in(path: &Path) -> Result<PathBuf, Failure> {
     let found = directories.iter().find_map(find_history);
     let found = found.or_else(|| dated_directories(path).iter().find_map(find_history));
 
+    // The directory is untrusted, so reject a history that is a link to a file elsewhere.
     if let Some(name) = found.as_ref().and_then(|file| file.strip_prefix(path).ok()) {
         confined::inside(path, name)?;
     }
@@ -107,6 +108,7 @@ pub(super) fn open_history(path: &Path, format: Option<Format>) -> Result<EventR
 pub(super) fn unknown_format(path: &Path) -> Failure {
     let preview = read_preview(path);
     let text = String::from_utf8_lossy(preview.as_deref().unwrap_or_default());
+    // U+FEFF is a byte order mark, and U+FFFD below replaces bytes that are not UTF-8.
     let shown: String = text
         .trim_start_matches('\u{feff}')
         .trim()
@@ -143,8 +145,8 @@ fn read_preview(path: &Path) -> Option<Vec<u8>> {
     Some(bytes)
 }
 
-/// Returns the format of the file at `path` if it starts with an event in another tool's format,
-/// which is not also an event of a run.
+/// Returns the format of the file at `path` if it is another tool's. Returns `None` if the first
+/// event is unreadable, or also parses as an event of an ordeal run.
 pub(super) fn foreign_format(path: &Path) -> Option<Format> {
     let starts_with_event = |format| {
         // A pipe cannot be read a second time.

@@ -1,4 +1,8 @@
 //! `ordeal target`: creates a starter target, prints an adapter, or tests a target.
+//!
+//! A *target* is the system under test: a directory with a `target.toml` and a client program. A
+//! *starter* is a small working target to edit. An *adapter* is a source file that makes a Raft
+//! library report its protocol events. An `Import` is the result of converting a compose file.
 
 mod adapter;
 mod conversion;
@@ -91,7 +95,8 @@ fn create(directory: &Path, files: &[(&str, String)], import: &Import) -> io::Re
             let _ = fs::remove_dir(created);
         }
     };
-    // A path such as `absent/..` leads to an existing directory only once it is created.
+    // Test for emptiness after creating the directory, because a path such as `absent/..` leads to
+    // an existing directory only then.
     let created = fs::create_dir_all(directory).and_then(|()| match directory.read_dir()?.next() {
         None => Ok(()),
         Some(_) => Err(io::Error::other(NOT_EMPTY)),
@@ -126,7 +131,7 @@ fn new(args: &NewArgs) -> Result<String, Failure> {
     let unwritable = |error: io::Error| {
         Failure::usage(format!("cannot write to {}: {error}", args.dir.display()))
     };
-    // This precedes the conversion, which may pull images.
+    // `create` checks this too, but only after the conversion, which may spend time pulling images.
     if let Ok(mut entries) = args.dir.read_dir()
         && entries.next().is_some()
     {
@@ -152,7 +157,8 @@ fn new(args: &NewArgs) -> Result<String, Failure> {
         let client = args.like.as_deref().map_or_else(starter, Client::built_in);
         import = conversion::convert(from, &args.serves, name, &client, &mut files)?;
     }
-    // Every run has this module. The copy is for editors and type checkers.
+    // Runs supply the Python module `ordeal_client` themselves. This copy is only for the user's
+    // editor and type checker.
     if files.iter().any(|(_, text)| text.contains("ordeal_client")) {
         let (module_name, source) = PYTHON_MODULE;
         files.push((module_name, source.to_owned()));
@@ -165,6 +171,7 @@ fn new(args: &NewArgs) -> Result<String, Failure> {
 /// Describes the new target, and the next commands to run.
 fn next_steps(args: &NewArgs, files: &[(&str, String)], import: &Import) -> String {
     let report = conversion::report(import);
+    // Antithesis test commands in the compose file replace the client.
     let has_client = !import.has_test_commands;
     // A name without a slash would be read as a built-in target, and a leading dash as a flag.
     let path = if names::is_path(&args.dir.to_string_lossy()) {
@@ -191,7 +198,8 @@ fn next_steps(args: &NewArgs, files: &[(&str, String)], import: &Import) -> Stri
     )
 }
 
-/// Returns the plan of a check: a small cluster, with the target's own faults and a run's disk.
+/// Returns the plan for `ordeal target check`: a small cluster, with only the faults that exercise
+/// what the target declares, such as its own commands and its protocol events.
 fn plan_of_check(args: &TargetCheckArgs, targets: &Targets) -> Result<Plan, Failure> {
     let mut draft = Draft {
         target: Some(args.target.clone()),
@@ -215,6 +223,8 @@ fn plan_of_check(args: &TargetCheckArgs, targets: &Targets) -> Result<Plan, Fail
     let min_nodes = description.map_or(1, |system| system.check_nodes(&options));
     draft.nodes = Some(args.nodes.unwrap_or(min_nodes));
 
+    // The plan of a default run is built only to learn whether it uses the simulated FUSE disk. The
+    // check then uses that disk too, so that it reveals a target that cannot work on it.
     let fixed_seed = || 1;
     let default_run = Draft {
         nemesis: None,
@@ -262,6 +272,7 @@ fn check(args: &TargetCheckArgs, targets: &Targets) -> Result<Exit, Failure> {
     };
     let nodes = plan.plan.cluster.nodes;
     let inspected = runtime.block_on(inspect(plan, &setting, &mut print_result));
+    // Without `--results`, the logs are in a temporary directory, so quote them here.
     if let (Err(error), Some(_)) = (&inspected, &temporary) {
         for log in relevant_logs(error, nodes) {
             if let Some(tail) = log_tail(setting.directory.path(), &log) {

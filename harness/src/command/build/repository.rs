@@ -27,8 +27,10 @@ impl Repository {
         Some(commit.trim().to_owned())
     }
 
-    /// Returns the tracked files that differ from the commit. Untracked files include results and
-    /// logs, and known findings decide only how a run is judged.
+    /// Returns the checksums of the tracked files that differ from the commit.
+    ///
+    /// Untracked files are left out, because they include results and logs. So is the file of known
+    /// findings, which affects how a run is judged but not the code under test.
     pub(super) fn uncommitted(&self) -> Option<Checksums> {
         let flags = ["--porcelain", "-z", "--untracked-files=no", "--no-renames"];
         let status = git(&self.root, &[&["status"], &flags[..]].concat())?;

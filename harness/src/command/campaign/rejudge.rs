@@ -1,4 +1,7 @@
 //! Applies today's known findings to the runs that a resumed campaign has already finished.
+//!
+//! Known findings are the violations that the user has accepted in a `known.toml`. That file may
+//! have changed since the runs finished, and it decides whether they fail the campaign.
 
 use crate::campaign::{CaseOutcome, StoredCampaign};
 use crate::evaluate::{identify_findings, open_with_findings};

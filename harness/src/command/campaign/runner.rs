@@ -1,4 +1,8 @@
 //! Executes the runs of a campaign, and records their outcomes in its journal.
+//!
+//! Each run, or *case*, is a child process. The *journal* has one line per finished run, so a
+//! resumed campaign skips those. A `--budget` only stops new runs from starting, whereas a
+//! `--limit` also bounds the runs in progress.
 
 use super::super::build;
 use super::super::report::regenerate;
@@ -29,10 +33,10 @@ use std::time::{Duration, Instant};
 const ATTEMPTS_MAX: u32 = 3;
 /// The part of a campaign's limit that is left for its summary.
 const SUMMARY_TIME: Duration = Duration::from_secs(1);
-/// The time before a campaign's limit after which a new run would test too little.
-const LAST_START: Duration = Duration::from_secs(20);
+/// No run starts within this time of the campaign's limit, because it would test too little.
+const RUN_TIME_MIN: Duration = Duration::from_secs(20);
 
-/// The work of one job.
+/// The work of one job in the pool of concurrent runs.
 enum Attempt {
     /// The next run of the schedule.
     Next,
@@ -51,7 +55,7 @@ pub(super) enum StopReason {
 }
 
 impl StopReason {
-    /// Returns true if the campaign is meant to be resumed.
+    /// Returns true if an error or a signal stopped the campaign, so that it should be resumed.
     pub(super) fn is_early(self) -> bool {
         matches!(self, StopReason::Error | StopReason::Signal)
     }
@@ -106,7 +110,8 @@ impl<'a> CampaignRunner<'a> {
         started: Instant,
     ) -> Result<Self, Failure> {
         let limit = options.limit.map(|limit| limit.0);
-        let last_start = limit.map(|limit| limit - LAST_START.min(limit / 2));
+        // Even a short limit leaves its first half for starting runs.
+        let last_start = limit.map(|limit| limit - RUN_TIME_MIN.min(limit / 2));
         let budget = options.budget.or(campaign.budget).map(|budget| budget.0);
         let until = [budget, last_start].into_iter().flatten().min();
         Ok(CampaignRunner {
@@ -134,32 +139,22 @@ impl<'a> CampaignRunner<'a> {
     pub(super) fn announce(&self, schedule: &Schedule<'_>, resume: &str) {
         let done = self.journal.done();
         let checked = with_verdict(&done);
-        let (extent, counts) = match self.campaign.budget {
+        let mut counts = RunCounts::default();
+        let extent = match self.campaign.budget {
+            // A search takes new seeds until its budget ends, so no number of runs is planned.
             Some(budget) if schedule.is_search() => {
                 let first_seed = self.campaign.first_seed;
-                let extent = format!("searching for {budget}, from seed {first_seed}");
-                (
-                    extent,
-                    RunCounts {
-                        planned: 0,
-                        finished: checked.len(),
-                    },
-                )
+                counts.finished = checked.len();
+                format!("searching for {budget}, from seed {first_seed}")
             }
             _ => {
                 let own = schedule.entries(&[]).own;
-                let finished = own
+                counts.planned = own.len();
+                counts.finished = own
                     .iter()
                     .filter(|case| checked.contains(&case.run()))
                     .count();
-                let extent = format!("{} in shard {}", counted(own.len(), "run"), schedule.shard);
-                (
-                    extent,
-                    RunCounts {
-                        planned: own.len(),
-                        finished,
-                    },
-                )
+                format!("{} in shard {}", counted(own.len(), "run"), schedule.shard)
             }
         };
         let finished = counts.finished;
@@ -198,7 +193,8 @@ impl<'a> CampaignRunner<'a> {
             Ok(result)
         };
 
-        // A resumed search that has no time left still summarizes the seeds that it has finished.
+        // A search generates its runs on demand. Advance it past the finished ones now, so that
+        // they are in the summary even if no time is left to start a job.
         schedule.skip(&checked)?;
         let parallelism = Parallelism::new(self.options.jobs.or(self.campaign.jobs));
         let jobs = (0..parallelism.most).map(|_| Attempt::Next).collect();
@@ -206,12 +202,15 @@ impl<'a> CampaignRunner<'a> {
         self.pool.listening(work).map_err(writing(self.directory))
     }
 
+    /// Returns why the runs have stopped. `has_failed` is true if [`Self::work`] ended with an
+    /// error.
     pub(super) fn stop_reason(&self, has_failed: bool) -> StopReason {
         if has_failed {
             StopReason::Error
         } else if self.pool.signal().is_some() {
             StopReason::Signal
         } else if self.pool.has_ended() {
+            // Without a signal, only `stop_at_first` makes the pool stop its children.
             StopReason::Violation
         } else {
             let budget = self.options.budget.or(self.campaign.budget);
@@ -224,6 +223,7 @@ impl<'a> CampaignRunner<'a> {
     fn run(&self, case: Case, number: u32) -> Result<JobResult<Attempt>, Failure> {
         let relative = case.entry.directory();
         let directory = confined::inside(self.directory, &relative)?;
+        // Keep a violation that an earlier command found but did not journal. It might not recur.
         let child = match campaign::earlier_violation(&directory) {
             Some(before) => before,
             None => {
@@ -249,7 +249,8 @@ impl<'a> CampaignRunner<'a> {
                 } = &*checked;
                 let load_ratio = opened.evidence.record.load_ratio();
                 if let Err(failure) = self.add_to_build(&case, verdict) {
-                    // A resumed campaign would count a violation in this directory as its own.
+                    // This run tested another build. Move it aside, or `earlier_violation` would
+                    // find it when the campaign resumes.
                     let _ = fs::rename(&directory, directory.with_extension("other-build"));
                     return Err(failure);
                 }
@@ -297,7 +298,7 @@ impl<'a> CampaignRunner<'a> {
     }
 
     /// Returns true if a signal or the campaign's limit ended a run before it had a definite
-    /// result. It then counts as not started.
+    /// result. Such a run gets no line in the journal, as if it had not started.
     fn is_cut_short(&self, child: &ChildRun) -> bool {
         match child {
             ChildRun::Interrupted => true,
@@ -313,8 +314,11 @@ impl<'a> CampaignRunner<'a> {
         }
     }
 
-    /// Checks that the run of `case` tested the campaign's build, and stores the files that it has
-    /// loaded. That must precede its outcome, which a resumed campaign would otherwise trust.
+    /// Checks that the run of `case` tested the campaign's build of the target, and adds the files
+    /// that its nodes loaded to the stored state.
+    ///
+    /// Call this before recording the outcome. Otherwise, a resumed campaign could reuse the
+    /// outcome without noticing that one of those files has changed.
     fn add_to_build(&self, case: &Case, verdict: &Verdict) -> Result<(), Failure> {
         let target = &case.plan.cluster.target;
         let mut state = self.state.lock();
@@ -322,6 +326,7 @@ impl<'a> CampaignRunner<'a> {
             return Ok(());
         };
 
+        // The campaign's build so far, extended by the files that only this run has revealed.
         let mut expected = known.clone();
         build::add_loaded_files(&mut expected, tested);
 
@@ -356,6 +361,8 @@ impl<'a> CampaignRunner<'a> {
         Ok(())
     }
 
+    /// Returns the journal entry of a checked run. First writes the run's reports if the child
+    /// process stored no verdict.
     fn outcome(&self, case: &Case, opened: &StoredRun, verdict: &Verdict) -> CaseOutcome {
         let run = &opened.directory;
         if opened.verdict.is_none()
@@ -370,6 +377,7 @@ impl<'a> CampaignRunner<'a> {
         }
     }
 
+    /// Prints the progress line for `outcome`, and appends it to the journal.
     fn record(&self, outcome: CaseOutcome) -> Result<(), Failure> {
         let mut counts = self.counts.lock();
         counts.finished += 1;
@@ -379,8 +387,9 @@ impl<'a> CampaignRunner<'a> {
     }
 }
 
-/// Returns true if a run may be undecided only because the machine was overloaded. A violation is
-/// never retried, since the checks already account for overload.
+/// Returns true if a run may be undecided only because the machine was overloaded, which a
+/// `load_ratio` of 1 or more indicates. A violation is never retried, since the checks already
+/// account for overload.
 fn should_retry(exit: Exit, load_ratio: f64) -> bool {
     load_ratio >= 1.0 && exit == Exit::Undecided
 }

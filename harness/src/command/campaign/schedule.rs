@@ -1,5 +1,9 @@
 //! Hands out the runs of one shard in order. A *search*, which is a campaign without a fixed number
 //! of seeds, generates the runs of a new seed whenever it has none left.
+//!
+//! A *shard* is the part of a campaign's runs, or *cases*, that one machine executes. A run's key
+//! is the pair of its name and the hash of its plan. `checked` holds the keys of the runs that
+//! already have a verdict.
 
 use crate::campaign::{Campaign, Case, CaseEntry, CaseOutcome, Shard};
 use crate::failure::Failure;
@@ -59,7 +63,8 @@ impl<'a> Schedule<'a> {
         self.campaign.seeds.is_none()
     }
 
-    /// Returns true if one of the shard's runs has no verdict among `done`.
+    /// Returns true if one of the shard's runs has no verdict among `done`. A search can always
+    /// take another seed.
     pub(super) fn has_open_runs(&self, done: &[CaseOutcome]) -> bool {
         let checked = with_verdict(done);
         let queue = self.queue.lock();
@@ -95,7 +100,7 @@ impl<'a> Schedule<'a> {
         }
     }
 
-    /// Skips the first runs, as long as they are among `checked`.
+    /// Advances to the first run that is not among `checked`, without handing it out.
     ///
     /// # Errors
     /// If the plan of a new seed is invalid.
@@ -112,6 +117,8 @@ impl<'a> Schedule<'a> {
         if self.is_search() {
             let done = BTreeSet::from_iter(done.iter().map(CaseOutcome::run));
             let last = all.iter().rposition(|entry| done.contains(&entry.run()));
+            // If no run is done, keep the first, so that the empty campaign does not count as
+            // valid.
             all.truncate(last.map_or(1, |last| last + 1));
         }
         let numbered = all.iter().enumerate();

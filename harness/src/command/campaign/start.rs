@@ -1,4 +1,7 @@
 //! Decides whether a campaign resumes or tests again, and prepares its directory.
+//!
+//! A campaign resumes only if it is unfinished and would test the same *builds*, that is, the same
+//! version, commit and files of each target. Otherwise its results are moved to a subdirectory.
 
 use super::super::summary::writing;
 use super::super::{build, known};
@@ -36,8 +39,8 @@ pub(super) fn current_state(
     };
     let plans = Vec::from_iter(cases.iter().map(|case| &case.plan));
 
-    // Go backward, so that a seeded run determines each build. The regressions come first, and may
-    // have other options.
+    // The first case visited for a target determines its build. Go backward, because the list
+    // starts with the regressions: stored plans whose options may select other programs.
     for Case { plan, .. } in cases.iter().rev() {
         if !state.builds.contains_key(&plan.cluster.target) {
             by_target.insert(
@@ -66,6 +69,8 @@ pub(super) fn resume_or_archive(
 ) -> Result<State, Failure> {
     if StoredCampaign::is_at(directory) || directory.join(campaign::JOURNAL).exists() {
         let stored = StoredCampaign::read(directory).ok();
+        // The stored builds include the files that their nodes loaded. Add today's checksums of
+        // those files to the current builds, so that the two can be compared.
         let before_first_run = current.builds.clone();
         for (target, tested) in stored.iter().flat_map(|stored| &stored.state.builds) {
             if let Some(current) = current.builds.get_mut(target) {
@@ -82,6 +87,7 @@ pub(super) fn resume_or_archive(
         if let Some(stored) = resumable {
             current.started.clone_from(&stored.state.started);
             current.finished.clone_from(&stored.state.finished);
+            // Rewrite the journal, because the known findings may have changed since its runs.
             let journal = directory.join(campaign::JOURNAL);
             let outcomes = campaign::to_lines(rejudge::outcomes(stored, known));
             confined::replace(&journal, outcomes).map_err(writing(directory))?;
@@ -93,13 +99,14 @@ pub(super) fn resume_or_archive(
                 "ordeal: testing again, because {reason}; its results are now in {}",
                 printable::path(&archived)
             ));
-            // The new build need not load the same files.
+            // Undo the addition of the loaded files, because the new runs may load other ones.
             current.builds = before_first_run;
         }
     }
 
     let write = || {
-        // Remove the old list, so that unfinished runs count as missing if this process is killed.
+        // Remove the old list of runs that lacked time. If this process is killed, a merge must
+        // count its unfinished runs as missing instead of skipped.
         confined::remove(&directory.join(SKIPPED))?;
         confined::replace(&directory.join(FILE), campaign.to_toml())?;
         confined::replace(&directory.join(STATE), current.to_json())?;
@@ -110,6 +117,7 @@ pub(super) fn resume_or_archive(
     Ok(current)
 }
 
+/// Explains to the user why the `stored` campaign cannot be resumed.
 fn reason_to_repeat(stored: Option<State>, current: &State) -> String {
     let stored = stored.map(|stored| stored.builds).unwrap_or_default();
     if stored.values().all(|build| build.files.is_empty()) {

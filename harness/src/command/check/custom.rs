@@ -1,4 +1,7 @@
 //! Checks a history file with the programs of a custom workload.
+//!
+//! A *custom* workload is one that the user defines in a file, with programs that generate and
+//! check its operations.
 
 use super::super::approval;
 use super::super::source::{incomplete_run_warning, open_history};
@@ -42,6 +45,7 @@ pub(super) fn check(
     let mut checks = Checks::start(workload)?;
     for line in lines.by_ref() {
         let (line, event) = line.map_err(|error| Failure::in_file(path, error))?;
+        // Some workloads put an operation's key inside its value, and `lift_key` moves it out.
         let observed = checks.observe(line, &Checks::lift_key(workload, event));
         observed.map_err(|error| match error {
             CustomError::History(..) => Failure::in_file(path, error),
@@ -56,7 +60,8 @@ pub(super) fn check(
     let (axes, results): (_, Vec<_>) = checks.finish(&budget(args))?.into_iter().unzip();
     let explanation = results.iter().find_map(|result| result.explanation.clone());
     let mut findings: Vec<_> = results.into_iter().map(|result| result.finding).collect();
-    // A pipe cannot be read a second time.
+    // Read the file again to add the operations that the findings refer to. A pipe cannot be
+    // reread.
     if path.is_file() {
         let lift = |(_, event)| Ok(Checks::lift_key(workload, event));
         attach_operations(&mut findings, || Ok(open()?.flatten().map(lift)))?;

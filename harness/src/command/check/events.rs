@@ -1,4 +1,7 @@
 //! Checks files of protocol events, which together describe one cluster.
+//!
+//! A *protocol event* is a JSON line in which a member of a Raft cluster reports one of its own
+//! steps, such as a vote. The events of all members are checked against Raft's invariants.
 
 use super::CheckedFile;
 use crate::args::CheckArgs;
@@ -26,8 +29,10 @@ pub(super) fn are_events(args: &CheckArgs) -> bool {
     args.events || !names_history && args.files.iter().any(|path| starts_with_event(path))
 }
 
+/// Returns true if the first line of the file looks like a protocol event. The line may be cut off
+/// at [`PREFIX_BYTES`], so it is searched as text instead of parsed.
 fn starts_with_event(path: &Path) -> bool {
-    // A pipe can be read only once.
+    // Do not inspect a pipe, because the check could not read those bytes again.
     let file = Some(path).filter(|path| path.is_file()).map(File::open);
     let mut prefix = Vec::new();
     if let Some(Ok(file)) = file {
@@ -40,8 +45,9 @@ fn starts_with_event(path: &Path) -> bool {
     let compact = first_line.replace([' ', '\t'], "");
     let has_kind = |kind: &Kind| compact.contains(&format!(r#""event":"{}""#, kind.name()));
     let is_from_member = compact.contains(r#""event":"#) && compact.contains(r#""member":"#);
-    // Each line of a history has a type, and may have any other key too.
-    is_from_member || Kind::ALL.iter().any(has_kind) && !compact.contains(r#""type":"#)
+    // A line of a history may have an `event` key too, but it always has a `type`.
+    let may_be_history = compact.contains(r#""type":"#);
+    is_from_member || (Kind::ALL.iter().any(has_kind) && !may_be_history)
 }
 
 /// Checks all files of `args` together.
@@ -52,6 +58,7 @@ pub(super) fn check(args: &CheckArgs) -> Result<CheckedFile, Failure> {
     };
     let mut seen = BTreeSet::new();
     let mut paths = Vec::from_iter(args.files.iter().map(readable));
+    // Read each file once, even if several arguments name it.
     paths.retain(|path| seen.insert(path.canonicalize().unwrap_or_else(|_| path.clone())));
 
     let report = check_files(&paths).map_err(|error| match error {

@@ -52,7 +52,8 @@ pub(super) struct CheckedFile {
     /// The workload, if this is the history of a run.
     #[serde(skip)]
     pub(super) workload: Option<String>,
-    /// The axis of each of `findings`. A finding without an entry is a consistency finding.
+    /// The axis, or category of the verdict, of each of `findings`. A finding beyond the end of
+    /// this list is a consistency finding.
     #[serde(skip)]
     pub(super) axes: Vec<Axis>,
 }
@@ -188,6 +189,7 @@ impl CheckedFile {
         on_axis.map(|(finding, _)| finding.clone()).collect()
     }
 
+    /// Renders the result for a history file, which has only consistency and durability findings.
     fn history_text(&self, explain: bool, is_only_file: bool) -> String {
         let consistency = AxisVerdict::of(self.findings_on(Axis::Consistency));
         let durability = self.findings_on(Axis::Durability);
@@ -222,9 +224,10 @@ impl CheckedFile {
         let path = printable::path(&self.path);
         let events = counted(self.events, "event");
         let file = format!("{path} ({}, {events}{inferred})", self.format);
-        // The explanation of a single finding covers all its anomalies.
-        let is_covered = explain && self.explanation.is_some() && self.findings.len() == 1;
-        let anomalies_max = if is_covered { 0 } else { usize::MAX };
+        // If there is only one finding, `--explain` prints all its anomalies, so the summary lists
+        // none.
+        let is_fully_explained = explain && self.explanation.is_some() && self.findings.len() == 1;
+        let anomalies_max = if is_fully_explained { 0 } else { usize::MAX };
         summary_text(
             &summary,
             (anomalies_max, "the output of --json"),

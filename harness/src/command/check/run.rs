@@ -1,4 +1,4 @@
-//! Checks a run directory again, on every axis.
+//! Checks a run directory again, in every category of its verdict.
 
 use super::super::run_report::with_report;
 use super::super::{approval, known};
@@ -39,8 +39,8 @@ fn apply_flags(plan: &mut Plan, args: &CheckArgs) -> Result<(), String> {
 /// Computes the verdict of `run` again from its stored evidence.
 pub(super) fn check(run: &Path, args: &CheckArgs) -> Result<CheckedFile, Failure> {
     let mut opened = Evidence::open(run)?;
-    // An error is reported only after `refuse_level`, whose message is more useful for a custom
-    // workload: it has no levels at all.
+    // An error from the flags is held back until after `refuse_level`. A user-defined workload has
+    // no consistency levels at all, and that message is the more useful one.
     let flags_result = apply_flags(&mut opened.evidence.plan, args);
     if let Some(file) = &args.known {
         opened.evidence.record.known = known::applicable(&opened.evidence.plan, Some(file))?;
@@ -59,7 +59,8 @@ pub(super) fn check(run: &Path, args: &CheckArgs) -> Result<CheckedFile, Failure
     let workload = plan.load();
     let checked = check_run(&dir.name(), evidence, &*workload, &super::budget(args))?;
 
-    // The run of an early version lacks evidence, so some stored results are kept.
+    // An early version of ordeal stored too little evidence to check progress and coverage again,
+    // so those results are taken from the stored verdict.
     let (verdict, note) = match opened.verdict {
         Some(stored) if !opened.is_complete => {
             let mut merged = checked.verdict.merge_stored(stored);

@@ -21,9 +21,13 @@ const INFERENCE_EVENTS: usize = 1_000;
 /// The workload of a run, which determines the checks for its history.
 pub(super) struct RunWorkload {
     pub(super) name: WorkloadName,
+    /// The workload's implementation, which supplies the checks.
     pub(super) load: Box<dyn Workload>,
+    /// The workloads of a mix, or else only this one.
     pub(super) components: Vec<WorkloadName>,
+    /// The consistency levels at which the history is checked.
     pub(super) guarantees: Guarantees,
+    /// Whether the workload was inferred from the operations.
     pub(super) is_guessed: bool,
     /// A note that explains why the `plan.toml` next to the history could not be used.
     pub(super) unreadable_plan: Option<String>,
@@ -64,6 +68,7 @@ impl RunWorkload {
             }));
         }
 
+        // The plan is missing, unreadable or for another workload, so use the default settings.
         let error = if path.exists() { plan.err() } else { None };
         let unreadable_plan = error.map(|error| {
             let error = error.to_string();

@@ -22,7 +22,7 @@ pub(super) const REMOVED: &str = ".removed-";
 /// The state of a run, which determines whether it may be removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum RunState {
-    /// The run is still in progress, or so are its faults.
+    /// The run is still in progress, or has left faults active in an external cluster.
     Running,
     /// The run found a violation, or its verdict is unreadable.
     Violated,
@@ -103,6 +103,8 @@ fn is_run(directory: &Path) -> bool {
     has_run_name && is_directory && has_run_contents(directory)
 }
 
+/// Classifies `run`. A run counts as violated unless it clearly is not, so that no evidence is
+/// lost.
 fn state(run: &Path) -> RunState {
     let is_held = lock_directory(run).is_ok_and(|held| held.is_none());
     if is_held || matches!(RunProcesses::of(run), Ok(Some(processes)) if is_running(&processes)) {
@@ -115,7 +117,8 @@ fn state(run: &Path) -> RunState {
     }
     let path = run.join("verdict.json");
     match path.symlink_metadata() {
-        // A finished run without a verdict may have found a violation on a full disk.
+        // A run that was killed has no verdict, and may be removed. A run that finished without one
+        // is kept, because it may have found a violation on a full disk.
         Err(error) if error.kind() == io::ErrorKind::NotFound && !is_finished(run) => {
             RunState::Finished
         }

@@ -1,4 +1,8 @@
 //! Formats the results of `ordeal mutants` as Markdown.
+//!
+//! A *seeded defect* is a deliberate bug of the target, and is of *tier 1* if common faults should
+//! expose it. A *control* run has no defect, so a violation in it is a false alarm. A *black-box*
+//! run has the nodes' trace of their protocol steps turned off.
 
 use super::{Mutant, MutantOutcome};
 use crate::args::MutantsArgs;
@@ -21,6 +25,7 @@ pub(super) fn line(outcome: &MutantOutcome) -> String {
     let MutantOutcome {
         seed, by, summary, ..
     } = outcome;
+    // The exit code 0 means valid, and 2 undecided. The others report a violation.
     match outcome.exit {
         0 => format!("{name:<28} seed {seed:<4} valid"),
         2 => format!("{name:<28} seed {seed:<4} undecided: {summary}"),
@@ -39,7 +44,8 @@ pub(super) fn table(outcomes: &[MutantOutcome], defects: &[Mutant], args: &Mutan
     let mut tables = String::new();
     let mut is_enough = true;
     for &black_box in modes {
-        // `--until-found` does not repeat with the trace what was found without it.
+        // With `--until-found`, a defect that a black-box run found is not run again with the
+        // trace. That outcome therefore counts for both measurements.
         let is_implied = |outcome: &MutantOutcome| {
             args.until_found && outcome.black_box && outcome.defect.is_some() && outcome.has_found()
         };
@@ -53,6 +59,7 @@ pub(super) fn table(outcomes: &[MutantOutcome], defects: &[Mutant], args: &Mutan
             (false, _) => "**With the nodes' trace.**\n",
         };
 
+        // `--at-least` is a percentage, so both sides of the comparison are scaled by 100.
         let needed = usize::from(args.at_least) * defects.len();
         let is_first = figures.is_empty();
         let has_found_too_few = is_first && part.found * 100 < needed;
@@ -72,12 +79,14 @@ pub(super) fn table(outcomes: &[MutantOutcome], defects: &[Mutant], args: &Mutan
 
 /// The results of the runs with the trace on, or of those with it off.
 struct Measurement {
+    /// The sentences with the totals.
     figures: String,
     tables: String,
     found: usize,
     has_false_alarm: bool,
 }
 
+/// Formats the `outcomes` of one mode, with a row for each of `defects`.
 fn measurement(outcomes: &[&MutantOutcome], defects: &[Mutant], args: &MutantsArgs) -> Measurement {
     let runs_with = |defect: Option<&str>| -> Vec<&MutantOutcome> {
         let all = outcomes.iter().copied();
@@ -98,8 +107,8 @@ fn measurement(outcomes: &[&MutantOutcome], defects: &[Mutant], args: &MutantsAr
         let row = format!("| `{name}` | {tier} | {summary} | {origin} |");
 
         let runs = runs_with(Some(name));
-        let hits: Vec<&&MutantOutcome> = runs.iter().filter(|run| run.has_found()).collect();
-        let Some(ms) = median(hits.iter().map(|run| run.took_ms).collect()) else {
+        let detections: Vec<&&MutantOutcome> = runs.iter().filter(|run| run.has_found()).collect();
+        let Some(ms) = median(detections.iter().map(|run| run.took_ms).collect()) else {
             let _ = writeln!(missed, "{row} {} |", notes.hides.unwrap_or("not known"));
             continue;
         };
@@ -108,8 +117,8 @@ fn measurement(outcomes: &[&MutantOutcome], defects: &[Mutant], args: &MutantsAr
         if notes.is_tier_1 {
             tier_1_times_ms.push(ms);
         }
-        let by = detectors(&hits);
-        let hits = hits.len();
+        let by = detectors(&detections);
+        let hits = detections.len();
         let runs = runs.len();
         let _ = writeln!(rows, "{row} {hits} of {runs} | {by} | {} s |", seconds(ms));
     }
@@ -134,7 +143,11 @@ fn measurement(outcomes: &[&MutantOutcome], defects: &[Mutant], args: &MutantsAr
 
     let controls = runs_with(None);
     let false_alarms = controls.iter().filter(|run| run.has_found()).count();
-    let undecided = controls.iter().filter(|run| run.exit == 2).count();
+    let undecided_code = 2;
+    let undecided = controls
+        .iter()
+        .filter(|run| run.exit == undecided_code)
+        .count();
     let _ = writeln!(
         text,
         "Control runs without a defect: {}, of which {false_alarms} reported a violation and \
@@ -178,10 +191,13 @@ pub(super) fn placed(page: &str, table: &str) -> Result<String, String> {
 }
 
 /// Lists the checks that detected a defect, each with its number of runs.
-fn detectors(hits: &[&&MutantOutcome]) -> String {
-    let axes: BTreeSet<&Axis> = hits.iter().flat_map(|run| &run.by).collect();
+fn detectors(detections: &[&&MutantOutcome]) -> String {
+    let axes: BTreeSet<&Axis> = detections.iter().flat_map(|run| &run.by).collect();
     let counted = axes.into_iter().map(|axis| {
-        let count = hits.iter().filter(|run| run.by.contains(axis)).count();
+        let count = detections
+            .iter()
+            .filter(|run| run.by.contains(axis))
+            .count();
         format!("{axis} {count}")
     });
     counted.collect::<Vec<_>>().join(", ")
@@ -192,6 +208,7 @@ fn median(mut took: Vec<u64>) -> Option<u64> {
     took.get(took.len() / 2).copied()
 }
 
+/// Formats `ms` as seconds with one decimal, rounded down.
 fn seconds(ms: u64) -> String {
     format!("{}.{}", ms / 1000, ms % 1000 / 100)
 }

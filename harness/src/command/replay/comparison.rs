@@ -1,4 +1,7 @@
-//! Words how the build that a replay tests relates to others.
+//! Describes how the build that a replay tests differs from earlier ones.
+//!
+//! A build has a *source*, which is its commit and uncommitted changes, and *code*, which is the
+//! version and the files that the nodes run. A compiled target can have a new source but old code.
 
 use crate::target::build::Build;
 
@@ -21,9 +24,11 @@ pub(super) fn compare(original: &Build, tested: &Build) -> String {
     format!("{relation}\n  run     {original}\n  replay  {tested}\n{changes}")
 }
 
-/// Returns a warning if one of the `earlier` builds has the code of `tested` and another source.
+/// Returns a warning if one of the `earlier` builds has the code of `tested` but another source,
+/// which suggests that the target was not compiled again.
 ///
-/// That is no error: a commit may change only documents, or code that no process was seen to load.
+/// This is only a warning, because a commit may change only documents, or code that no process was
+/// seen to load.
 pub(super) fn warn_if_not_rebuilt(tested: &Build, earlier: &[Build]) -> Option<String> {
     let is_twin = |other: &&Build| tested.has_code_of(other) && tested.has_other_source(other);
     let twin = earlier.iter().find(is_twin)?;

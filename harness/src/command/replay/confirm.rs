@@ -1,4 +1,8 @@
 //! Replays a finding on one build, and decides whether its absence shows a fix.
+//!
+//! A *hit* is a run in which the sought finding recurs, and a *rate* is the number of hits among
+//! some runs. Runs without a hit show a fix only if there are enough of them, given the rate before
+//! the fix. A *build* identifies the code under test, and each has its own rate.
 
 use super::super::build;
 use super::comparison::{compare, warn_if_not_rebuilt};
@@ -37,6 +41,7 @@ pub(super) struct Replay<'a> {
     build: Build,
     /// The build that the run tested.
     original: Build,
+    /// The rates that this and earlier replays of the run have measured.
     rates: Rates,
 }
 
@@ -110,6 +115,7 @@ impl<'a> Replay<'a> {
         }
         let stored = self.plan.cluster.system.as_ref()?;
         let file = Path::new(self.subject.run.evidence.record.target_file.as_ref()?);
+        // The recorded path is untrusted, so ignore it unless it describes the same target.
         Description::name_in(file).filter(|name| *name == stored.name)?;
         let current = Description::read(file).ok()?;
         (!stored.has_files_of(&current)).then_some(file)
@@ -138,7 +144,7 @@ impl<'a> Replay<'a> {
         }
     }
 
-    /// Describes whether `runs` runs without the finding show a fix.
+    /// Describes whether the absence of the finding from this number of `runs` shows a fix.
     pub(super) fn describe_absence(&self, runs: u32) -> String {
         let before = self.rates.before_fix(&self.original);
         match before.and_then(|rate| Some((rate, rate.absences_needed(self.args.rarer)?))) {
@@ -192,8 +198,8 @@ impl<'a> Replay<'a> {
     /// states the result, and the exit status.
     pub(super) fn confirm(&self, targets: &Targets) -> (String, Exit) {
         let earlier = [vec![self.original.clone()], self.rates.builds()].concat();
-        // The runs of a confirmation end at a hit, and so give no rate. The next step of a
-        // bisection needs only the build.
+        // A confirmation stops at its first hit, so its runs would give a biased rate. Record only
+        // the build, with which the next step of a bisection detects a target that was not rebuilt.
         if let Err(failure) = self.rates.record(&self.build, Rate::default()) {
             return (String::new(), failure.report());
         }
@@ -203,6 +209,7 @@ impl<'a> Replay<'a> {
         (text, exit)
     }
 
+    /// Determines how many runs without a hit show a fix, executes them, and states the result.
     fn decide(&self, targets: &Targets) -> (String, Exit) {
         let sought = &self.replays.sought;
         let before = match self.rate_before_fix(targets) {
@@ -256,7 +263,8 @@ impl<'a> Replay<'a> {
         }
         text += &self.describe_runs(&tally);
         let failed = result.err().map(Failure::report);
-        // A build that cannot even start is a property of its commit, not a mistake of the user.
+        // Any error counts as a failure of the harness, even a usage error. A build that cannot
+        // start then makes a bisection skip its commit instead of aborting.
         (text, failed.map_or(exit, |_| exit.worse(Exit::Harness)))
     }
 
@@ -289,11 +297,15 @@ impl<'a> Replay<'a> {
         let has_other_files = !stored_build.has_code_of(&self.build);
         let is_unknown = self.rates.before_fix(original).is_none();
         if stored_build.has_code_of(original) {
+            // The stored plan still runs the code that had the bug, so keep measuring however rare
+            // the bug is. This also applies if the tested build is the original and has no rate
+            // yet.
             if has_other_files || (is_unknown && self.build.is_same_as(original)) {
                 self.measure_precisely(&stored, original, u32::MAX)?;
             }
         } else if has_other_files && is_unknown {
-            // Something has changed since the run, such as a library, and may be the fix.
+            // Something outside the run's copy has changed, such as a library, and may be the fix.
+            // The stored plan may thus lack the bug, so give up after a few runs without it.
             self.measure_precisely(&stored, &stored_build, RUNS_WITHOUT_RATE)?;
         }
         Ok(self.rates.before_fix(original))
@@ -322,6 +334,7 @@ impl<'a> Replay<'a> {
                 print_error_line(line);
                 false
             };
+            // Start at least one run per missing hit, and enough to use every concurrent job.
             let jobs = u32::from(self.replays.parallelism.lock().jobs);
             let times = jobs.max(Rate::PRECISE_HITS - before.hits);
             let (tally, result) = self.replays.measure(stored, "", times, report);

@@ -13,7 +13,8 @@ use std::os::unix::process::ExitStatusExt as _;
 use std::path::Path;
 use std::process::{Command, ExitStatus};
 
-/// Runs `plan` up to `times` times, one after another.
+/// Runs `plan` up to `times` times, one after another, and stops at the first run that is neither
+/// valid nor undecided. Without such a run, the result is valid if at least one run was.
 pub(super) fn replay_until_paused(
     replays: &Replays<'_>,
     plan: &Plan,
@@ -37,6 +38,7 @@ pub(super) fn replay_until_paused(
     Ok(exit)
 }
 
+/// Runs the plan in `file` as a child process that shares this terminal, for its prompt.
 fn run_once(replays: &Replays<'_>, plan: &Plan, file: &Path) -> io::Result<ExitStatus> {
     let mut command = Command::new(std::env::current_exe()?);
     command.arg("run").arg(file).arg("--pause-on-violation");
@@ -46,11 +48,13 @@ fn run_once(replays: &Replays<'_>, plan: &Plan, file: &Path) -> io::Result<ExitS
     if let Some(target_file) = plan.cluster.target_file() {
         command.arg("--target-file").arg(target_file);
     }
-    // The terminal sends Ctrl-C to the run too, which decides what it means.
+    // The terminal sends Ctrl-C to both processes. Block it in this one, because at the child's
+    // prompt it may only cancel a line.
     SigSet::from(Signal::SIGINT).thread_block()?;
     spawn_unblocked(command)?.wait()
 }
 
+/// Decodes the exit code of a run. As in a shell, 128 plus N stands for signal N.
 fn exit_of(status: ExitStatus) -> Exit {
     let code = status.code().or(status.signal().map(|signal| 128 + signal));
     match code.and_then(|code| u8::try_from(code).ok()) {

@@ -1,4 +1,7 @@
 //! The rates at which a finding has recurred on each build, from which a fix is confirmed.
+//!
+//! A *build* identifies the code under test. A *hit* is a run in which the finding recurred, and a
+//! *rate* is the number of hits among some runs.
 
 use crate::campaign::{Journal, Rate};
 use crate::failure::Failure;
@@ -11,7 +14,8 @@ use std::path::Path;
 /// The name of the file in the directory of a run's replays.
 const FILE: &str = "rates.jsonl";
 
-/// One series of runs, whose length did not depend on whether its last run was a hit.
+/// One series of runs on one build. The series must not have stopped because of a hit, which would
+/// overstate the rate.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct Measurement {
     finding: Signature,
@@ -64,6 +68,7 @@ impl Rates {
         written.map_err(Failure::writing(self.journal.path()))
     }
 
+    /// Returns the measurements of this finding with this disk setting.
     fn own(&self) -> Vec<Measurement> {
         let mut all = self.journal.done();
         all.retain(|entry| entry.finding == self.finding && entry.disk == self.disk);
@@ -77,7 +82,7 @@ impl Rates {
         self.own().into_iter().map(|entry| entry.build).collect()
     }
 
-    /// Returns the sum of all measurements on the code of `build`.
+    /// Returns the sum of all measurements on `build`.
     pub(super) fn on(&self, build: &Build) -> Rate {
         let own = self.own().into_iter();
         let alike = own.filter(|entry| entry.build.is_same_as(build));

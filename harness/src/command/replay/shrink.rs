@@ -1,4 +1,8 @@
 //! `ordeal shrink`: prepares the search for a smaller plan, and prints its result.
+//!
+//! A *finding* is a distinct violation in a run, and an *incident* is one occurrence of it. A
+//! *suspect* is an incident together with the faults that may have caused it. The search starts
+//! from small plans around the suspects, and then removes whatever the finding does not need.
 
 mod conclusion;
 mod search;
@@ -36,6 +40,8 @@ pub(crate) fn shrink(args: &ShrinkArgs, targets: &Targets) -> Result<Exit, Failu
     let suspects = suspects(&subject);
     let can_stop = can_stop(&subject.verdict, sought_axis(&subject));
     let mut starts = promising_plans(original, &evidence.record.episodes, &suspects, targets);
+    // Ending each run at its violation saves time. The original plan stays unchanged, because the
+    // search recognizes it by equality.
     for Start { plan, .. } in &mut starts {
         if can_stop && plan != original {
             plan.phases.stop_on_violation = true;
@@ -62,6 +68,7 @@ pub(crate) fn shrink(args: &ShrinkArgs, targets: &Targets) -> Result<Exit, Failu
     let searched = pool.listening(|| search.run(starts, &begin));
     let searched = searched.map_err(no_signals)?;
 
+    // The smaller plan has the original's commands, so the user need not approve them again.
     if approval::is_approved(original) {
         approval::approve_stored(&replays.directory);
     }
@@ -91,7 +98,7 @@ pub(crate) fn shrink(args: &ShrinkArgs, targets: &Targets) -> Result<Exit, Failu
     ))
 }
 
-/// Starts to reduce `plan`, with the faults of `suspect` first.
+/// Starts to reduce `plan`. The first attempt keeps only the faults of `suspect`.
 fn begin_reduction(
     plan: Plan,
     evidence: &Evidence,
@@ -99,6 +106,7 @@ fn begin_reduction(
     can_stop: bool,
 ) -> Shrink {
     let last_heal = evidence.record.phases.last_heal.0;
+    // Without a suspect, any fault of the run may be the cause.
     let at_ns = suspect.map_or(last_heal, |suspect| suspect.time_ns);
 
     let mut shrink = Shrink::of(plan, &faults_started_by(evidence, at_ns));
@@ -120,7 +128,8 @@ fn suspects(subject: &Subject) -> Vec<Suspect> {
         let time_ns = incident.time?.0;
         let faults = match incident.proven_faults() {
             proven if !proven.is_empty() => proven,
-            // A violated invariant has no window, so the latest fault is the suspect.
+            // The window is the interval in which the system went wrong, and the candidates are the
+            // faults in it. A violated invariant has none, so take the latest fault.
             _ if incident.window.is_none() => {
                 Vec::from_iter(faults_started_by(&subject.run.evidence, time_ns).pop())
             }
@@ -137,6 +146,8 @@ fn suspects(subject: &Subject) -> Vec<Suspect> {
     suspects
 }
 
+/// Returns the category of the verdict that has the sought finding. If there is no such finding,
+/// the run was undecided, which is treated as a problem of coverage.
 fn sought_axis(subject: &Subject) -> Axis {
     let mut findings = subject.verdict.findings.iter();
     let sought = findings.find(|finding| finding.signature.symptom() == subject.sought);
@@ -152,8 +163,10 @@ fn faults_started_by(evidence: &Evidence, at_ns: u64) -> Vec<u32> {
     started.into_iter().map(|(_, id)| id).collect()
 }
 
-/// Returns true if `--stop-on-violation` would stop at the violation in the category `axis`. A
-/// trace violation precedes anything that clients see, and progress is checked only at the end.
+/// Returns true if `--stop-on-violation` would stop at the violation in the category `axis`.
+///
+/// Progress is checked only at the end of a run. A violation in the nodes' trace precedes anything
+/// that clients see, so it would stop the run before a violation of another category occurs.
 fn can_stop(verdict: &Verdict, axis: Axis) -> bool {
     let trace = verdict.trace.as_ref();
     let has_trace_violation = trace.is_some_and(|trace| trace.validity == Validity::Invalid);

@@ -21,11 +21,11 @@ use std::fs::File;
 use std::sync::atomic::AtomicU32;
 use std::time::Instant;
 
-/// A run that is not valid, and one of its problems.
+/// A stored run that is not valid, and the one finding or reason for being undecided to reproduce.
 pub(super) struct Subject {
     pub(super) run: StoredRun,
     pub(super) verdict: Verdict,
-    /// The symptom to look for.
+    /// The kind and the message of the problem to look for, which are the same across seeds.
     pub(super) sought: Signature,
 }
 
@@ -76,23 +76,25 @@ impl Subject {
         };
         read_named_files(&mut flags)?;
         if target.is_none() {
-            // Unlike the plan's text, this has the paths of the run's programs.
+            // Keep the stored target. Pass it as a flag, because the TOML text below would lose the
+            // resolved paths of the run's programs.
             flags.system.clone_from(&stored.cluster.system);
         }
 
+        // Validate the stored plan again, as if it were a plan file that the flags override.
         let mut changed = stored.clone();
         changed.cluster.options.extend(options.iter().cloned());
         let file = toml::from_str(&changed.to_toml()).map_err(Failure::usage)?;
         let mut plan = plan::validate_with_flags(flags, file, targets, || stored.seed)?.plan;
         if !options.is_empty() {
-            // An option must not pass as a fix just because it weakens the guarantees.
+            // Keep the run's guarantees. An option can weaken them, which must not pass as a fix.
             plan.checks.guarantees = changed.checks.guarantees;
         }
         Ok(plan)
     }
 
-    /// Prepares to run `plan` in the subdirectory `kind`, which stays locked while the file is
-    /// open. The commands of the stored plan are shown first, and may need approval.
+    /// Prepares to run `plan` in `RESULTS/kind/RUN`. That directory stays locked until the returned
+    /// file is dropped. The commands of the stored plan are shown first, and may need approval.
     ///
     /// # Errors
     /// If they are not approved, or the directory is unusable.
@@ -112,6 +114,7 @@ impl Subject {
             approval::admit(plan, Origin::User, args.yes)?;
         }
 
+        // Pass the other known findings to the new runs, so that those do not end a run early.
         let others = self.other_known_findings(plan)?;
         let directory = confined::inside(&args.results.join(kind), self.run.directory.name())?;
         let held = campaign::claim(&directory)?;
@@ -163,7 +166,8 @@ fn repeat_choices(evidence: &mut Evidence) {
     let reports = &evidence.record.faults;
     evidence.plan.faults.retain_scheduled(|planned| {
         let Some(report) = reports.iter().find(|report| report.planned == *planned) else {
-            // The run did not need this crash of the first start, so neither does its replay.
+            // The run did not inject this fault. Keep it, unless it is a crash during the cluster's
+            // first start: the run did not need that, so neither does its replay.
             return !planned.fault.is_in_first_start();
         };
         planned.fault = report.fault_as_injected();

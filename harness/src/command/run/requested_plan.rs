@@ -12,10 +12,11 @@ pub(super) struct RequestedPlan {
     pub(super) plan: Plan,
     /// Whether the faults were just generated, and so may be generated again.
     pub(super) is_generated: bool,
-    /// The origin of the plan's commands.
+    /// Whether the plan's commands come from the user, or from a file that may need approval.
     pub(super) origin: Origin,
 }
 
+/// Builds the plan of `ordeal run`. The flags override the plan file, if there is one.
 pub(super) fn make_plan(args: &RunArgs, targets: &Targets) -> Result<RequestedPlan, PlanError> {
     let file = args.plan.as_deref().map(plan::read).transpose()?;
     let flags = args.draft()?;
@@ -26,11 +27,14 @@ pub(super) fn make_plan(args: &RunArgs, targets: &Targets) -> Result<RequestedPl
         mut plan,
         is_generated,
     } = plan::validate_with_flags(flags, file, targets, fresh_seed)?;
+    // `--limit` may cut the run short, so generated faults are arranged again for that case.
+    // `args.is_generated` is set if a parent process, such as a campaign, has just generated them.
     if args.campaign.limit.is_some() && (is_generated || args.is_generated) {
         let target = plan.resolve_target(targets).target;
         FaultGenerator::new(&mut plan, &*target).repack_for_limit()?;
     }
 
+    // These flags would shape a generated schedule, so say that the file's schedule ignores them.
     let settings = &args.settings;
     let has_schedule_flags =
         settings.time.is_some() || settings.nodes.is_some() || settings.seed.is_some();
@@ -53,6 +57,7 @@ pub(super) fn make_plan(args: &RunArgs, targets: &Targets) -> Result<RequestedPl
     })
 }
 
+/// Builds the plan of `ordeal scenario`. A built-in scenario needs no approval.
 pub(super) fn make_scenario_plan(
     args: &RunArgs,
     targets: &Targets,

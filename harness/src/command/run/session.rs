@@ -1,4 +1,7 @@
 //! The start and the end of the commands that have a prompt.
+//!
+//! In `ordeal session`, the user or a program types the steps of the run. With
+//! `--pause-on-violation`, any run opens a prompt at its first violation.
 
 use super::fresh_seed;
 use super::requested_plan::RequestedPlan;
@@ -17,6 +20,7 @@ use ordeal_checker::finding::Validity;
 use std::io::{self, IsTerminal as _};
 use std::sync::Arc;
 
+/// Builds the plan of `ordeal session` from the flags and the optional plan file.
 pub(super) fn make_session_plan(
     args: &RunArgs,
     targets: &Targets,
@@ -46,7 +50,8 @@ pub(in crate::command) fn check_pause(plan: &Plan) -> Result<(), Failure> {
     )))
 }
 
-/// Returns the state of the run's prompt, if it has that of a `session` or may pause.
+/// Returns the shared state of the run's prompt, or `None` if it has no prompt. `session` is the
+/// prompt of `ordeal session`. A run with `--pause-on-violation` gets one if it has none.
 pub(super) fn interaction(
     args: &RunArgs,
     plan: &Plan,
@@ -80,6 +85,7 @@ pub(super) fn conclude(setting: &RunSetting, interaction: &Interaction, verdict:
         );
     }
 
+    // A session saves its lines as a scenario file.
     let scenario = setting.directory.file(SESSION_FILE);
     if scenario.exists() {
         let program = shell_quote(&setting.rerun.program);
@@ -92,8 +98,8 @@ pub(super) fn conclude(setting: &RunSetting, interaction: &Interaction, verdict:
     }
 
     match interaction.prompt.ending() {
-        Some(Ending::Failed(of_line)) => {
-            let exit = exit.worse(of_line);
+        Some(Ending::Failed(exit_of_line)) => {
+            let exit = exit.worse(exit_of_line);
             let code = exit.code();
             print_error_line(format_args!(
                 "ordeal: an error ended the input (exit {code})"
@@ -101,6 +107,7 @@ pub(super) fn conclude(setting: &RunSetting, interaction: &Interaction, verdict:
             exit
         }
         Some(Ending::Stopped) if !setting.interrupt.is_requested() => {
+            // A script whose last lines never ran must not pass.
             let exit = if interaction.prompt.is_interactive() {
                 exit
             } else {

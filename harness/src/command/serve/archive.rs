@@ -35,6 +35,8 @@ pub(super) fn of(run: PathBuf) -> Body {
     })
 }
 
+/// Adds the regular files below `dir` to `archive` under `name`, except for the `excluded`
+/// directories.
 fn append<W: Write>(
     archive: &mut tar::Builder<W>,
     dir: &Path,

@@ -1,4 +1,7 @@
 //! Finds runs and files in the results directory. Nothing is cached between requests.
+//!
+//! Runs are in `runs/`. A campaign in `campaigns/NAME/` keeps its runs in `cases/CASE/runs/`, and
+//! the results of its previous executions in `earlier/N/`, with the same layout.
 
 use super::HttpError;
 use crate::campaign::{self, StoredCampaign};
@@ -147,6 +150,7 @@ impl ResultsDir {
         let run = path
             .ancestors()
             .filter(|ancestor| ancestor.starts_with(&self.path));
+        // Take the outermost run, because a node can create directories that look like one.
         let run = run.filter(|ancestor| is_run(ancestor)).last()?;
         let entries = fs::read_dir(&path).ok()?.flatten().filter_map(|entry| {
             let metadata = entry

@@ -1,4 +1,7 @@
 //! `ordeal target new --from`: combines the roles of a compose file with a client.
+//!
+//! Each service of the compose file becomes a *role*, which is a kind of node. A compose file has
+//! no client, so the new *description* (`target.toml`) takes the starter's or a built-in system's.
 
 use super::placeholders;
 use crate::config::file_kind::{FileKind, misplaced};
@@ -25,7 +28,8 @@ pub(super) struct Client {
     keys: Table,
     /// The port to which it connects, if that is known.
     port: Option<u16>,
-    /// The description of the built-in system to which it belongs, which is otherwise empty.
+    /// The description of the built-in system that the client belongs to. It is empty for a
+    /// starter.
     origin: Table,
 }
 
@@ -44,6 +48,7 @@ impl Client {
 
     /// Returns the client of the built-in system `name`.
     pub(super) fn built_in(name: &str) -> Self {
+        // The first file of a built-in system is its `target.toml`, as a pair of name and text.
         let parsed = built_in_files(name)[0].1.parse();
         let origin: Table = parsed.expect("built-in descriptions are valid");
         let port = client_port(&origin);
@@ -58,7 +63,8 @@ impl Client {
         Client { keys, port, origin }
     }
 
-    /// Returns its keys in the description of `import`.
+    /// Returns the client's part of the new description as TOML, with its lists of nodes adapted to
+    /// the roles of `import`. Adds a note to `import` for each guess.
     fn keys_for(&self, import: &mut Import) -> String {
         let converted = import.roles.parse().expect("the roles are valid TOML");
         let lists = placeholders::lists(&self.origin, &converted, &mut import.notes);
@@ -70,6 +76,7 @@ impl Client {
     }
 }
 
+/// Returns the port on which the nodes of `description` serve clients.
 fn client_port(description: &Table) -> Option<u16> {
     let of_role = placeholders::serving_role(description).and_then(|(_, role)| role.get("port"));
     let port = of_role.or_else(|| description.get("port"))?;
@@ -96,6 +103,8 @@ pub(super) fn convert(
         let lines = Vec::from_iter(problem.lines().take(ERROR_LINES_MAX).map(shorten)).join("\n");
         Failure::usage(format!("cannot convert {}: {lines}", from.display()))
     })?;
+    // The note is about the starter client, which has no port. Antithesis test commands in the
+    // compose file replace any client.
     if client.port.is_none() && !import.has_test_commands {
         let note = "the client reports HTTP 503 as a definite failure; remove that unless your \
                     system promises it";

@@ -1,4 +1,8 @@
 //! Adapts the placeholders of a built-in client to the roles of a converted compose file.
+//!
+//! A *role* is a kind of node in a `target.toml`. A client's command can contain placeholders:
+//! `{role}`, the name of a port, or the name of a *list*, which expands to an item for each node of
+//! a role. Those of a built-in system refer to roles that the converted target does not have.
 
 use toml::{Table, Value};
 
@@ -42,6 +46,7 @@ pub(super) fn lists(built_in: &Table, converted: &Table, notes: &mut Vec<String>
         if !command.contains(&format!("{{{name}}}")) {
             continue;
         }
+        // A list that is not a table is short for one with only the key `each`.
         let mut list = match list {
             Value::Table(keys) => keys.clone(),
             each => Table::from_iter([("each".to_owned(), each.clone())]),
@@ -60,12 +65,15 @@ pub(super) fn lists(built_in: &Table, converted: &Table, notes: &mut Vec<String>
     lists
 }
 
-/// Returns the group of `converted` that stands for the built-in `role`: the one with its port if
-/// it is a supporting role, or else the one that serves clients.
+/// Guesses which role of `converted` corresponds to the built-in `role`. Returns the name of that
+/// role's group, or its own name if it has no group.
+///
+/// A `role` that serves no clients is matched by its port. Otherwise, or if no port matches, the
+/// result is the role that serves clients.
 fn counterpart<'a>(role: Option<&Value>, converted: &'a Table) -> Option<&'a str> {
-    let (name, found) = role
-        .filter(|role| !serves_clients(role))
-        .and_then(|role| roles(converted).find(|(_, other)| other.get("port") == role.get("port")))
-        .or_else(|| serving_role(converted))?;
+    let supporting_role = role.filter(|role| !serves_clients(role));
+    let with_same_port = supporting_role
+        .and_then(|role| roles(converted).find(|(_, other)| other.get("port") == role.get("port")));
+    let (name, found) = with_same_port.or_else(|| serving_role(converted))?;
     Some(found.get("group").and_then(Value::as_str).unwrap_or(name))
 }

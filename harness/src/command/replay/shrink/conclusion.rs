@@ -1,4 +1,8 @@
 //! States which faults a shrink has proved necessary, and adds them to the reports as the cause.
+//!
+//! An *incident* is one occurrence of a finding. Its *window* is the interval in which the system
+//! went wrong, and its *candidates* are the faults that may have caused it. A plan's *episodes*
+//! each have setup steps, followed by *rounds* of steps that inject faults.
 
 use crate::campaign::{PlannedFault, Shrink};
 use crate::command::run_report::{store, with_report};
@@ -42,7 +46,8 @@ impl Conclusion {
         }
     }
 
-    /// Returns true if the finding has recurred without any fault, even in the closing steps.
+    /// Returns true if the finding has recurred without any fault. The closing steps, which change
+    /// the leader or restart nodes before the final reads, count as faults here.
     fn needs_no_fault(&self) -> bool {
         self.plan.classes().is_empty()
             && self.others.is_empty()
@@ -64,6 +69,8 @@ impl Conclusion {
         }
     }
 
+    /// Marks the necessary faults in the verdict of `run`, and writes its verdict and reports
+    /// again.
     fn rewrite(&self, run: &Path, sought: &Signature) -> Result<(), Failure> {
         let (opened, mut verdict) = open_with_findings(run)?;
         let evidence = &opened.evidence;
@@ -80,10 +87,16 @@ impl Conclusion {
 
         for group in &mut verdict.groups {
             let mut incidents = Vec::from_iter(group.incidents().cloned());
-            let mut own = incidents.iter().enumerate().filter(|(_, it)| is_sought(it));
-            let explained = own.find_map(|(at, it)| Some((at, self.ids_for(it, evidence)?)));
+            // Find the first sought incident that had all the necessary faults.
+            let numbered = incidents.iter().enumerate();
+            let explained = numbered
+                .filter(|(_, incident)| is_sought(incident))
+                .find_map(|(at, incident)| Some((at, self.ids_for(incident, evidence)?)));
 
-            if let Some((position, ids)) = explained.filter(|_| !group.is_from_guesses()) {
+            // Leave a group alone if an older version stored it, with a guess as its cause.
+            if let Some((position, ids)) = explained
+                && !group.is_from_guesses()
+            {
                 incidents[position].necessary = Some(ids);
                 // The explained incident becomes the first, which the report shows.
                 incidents[..=position].rotate_right(1);
@@ -98,7 +111,9 @@ impl Conclusion {
         Ok(())
     }
 
-    /// Returns the ids that the necessary faults had around `incident`, if it had all of them.
+    /// Returns the ids under which the run injected the necessary faults before `incident`, or
+    /// `None` if one is missing. A step gets a new id in each round, whereas a scheduled fault has
+    /// a fixed one.
     fn ids_for(&self, incident: &Incident, evidence: &Evidence) -> Option<Vec<u32>> {
         let played = played_faults(incident, evidence);
         let id = |fault: &PlannedFault| match fault {
@@ -138,6 +153,7 @@ fn played_faults<'a>(incident: &Incident, evidence: &'a Evidence) -> Vec<PlayedF
     let mut played = Vec::new();
     let records = evidence.record.episodes.iter();
     for (record, episode) in records.zip(evidence.plan.faults.episodes()) {
+        // The faults of the setup are those that started before the episode's first round.
         let first_round_ns = record.rounds.first().map_or(0, |round| round.start_ns);
         let setup_ids = Vec::from_iter(reports.iter().filter_map(|report| {
             let (start_ns, _) = report.window_ns?;
@@ -170,7 +186,8 @@ fn played_faults<'a>(incident: &Incident, evidence: &'a Evidence) -> Vec<PlayedF
 }
 
 /// Pairs the faults among `steps` with the `ids` that they got. Both are in order, but a step may
-/// have been skipped, and an election injects faults of its own.
+/// have been skipped, and an election injects faults of its own. Each step therefore takes the next
+/// id whose fault has the same action, which is the first word of its notation, such as `kill`.
 fn paired<'a>(steps: &'a [Step], ids: &[u32], evidence: &Evidence) -> Vec<PlayedFault<'a>> {
     let action_of = |id: u32| {
         let report = evidence

@@ -1,5 +1,9 @@
 //! Runs the candidates that [`Shrink`] proposes, and keeps the smallest that reproduces the
 //! finding.
+//!
+//! A *hit* is a run that shows the finding. A plan reproduces it if `--rate` percent of `--times`
+//! runs are hits. The search has three stages: find a starting plan that reproduces the finding,
+//! reduce that plan step by step, and verify the result with new runs.
 
 use crate::args::ShrinkArgs;
 use crate::campaign::{Rate, RunPool, Shrink, Start, Tally, played_twice};
@@ -20,10 +24,11 @@ use std::time::Duration;
 /// made.
 type Measure<'a> = dyn Fn(&Plan, &(dyn Fn(&Tally) -> bool + Sync)) -> Result<Tally, Failure> + 'a;
 
-/// The number of runs without the finding after which a small plan gives way to a larger one.
+/// The number of runs without the finding after which the search gives up on a small starting plan,
+/// and tries the next.
 const MISSES_BEFORE_WIDENING: u32 = 2;
 
-/// The most turns of a small plan. Each doubles its repetitions.
+/// The most times that a small starting plan is tried. Each turn doubles its repetitions.
 const TURNS_MAX: u32 = 4;
 
 /// The status of the best plan so far.
@@ -142,19 +147,15 @@ impl Search<'_> {
                     0 => starts.len(),
                     _ => starts.len().min(1),
                 };
-                starts.insert(
-                    position,
-                    (
-                        Start {
-                            label,
-                            plan: longer,
-                        },
-                        turn + 1,
-                    ),
-                );
+                let retry = Start {
+                    label,
+                    plan: longer,
+                };
+                starts.insert(position, (retry, turn + 1));
             }
 
-            // A short plan that sometimes shows the finding is worth more than the original.
+            // Even below the required rate, keep the plan with the most hits, in case none reaches
+            // it.
             if reaches_rate || tally.rate.hits > self.shrink.tally().rate.hits {
                 self.shrink = begin(plan);
                 self.shrink.seen(tally);
@@ -184,8 +185,10 @@ impl Search<'_> {
         played_twice(plan).filter(|longer| has_room && can_be_run(longer, self.targets))
     }
 
-    /// Tries the reductions, while the budget leaves time for one and for the verification. The
-    /// test of whether a fault is necessary may use up the time of the latter.
+    /// Tries the reductions, while the budget leaves time for one and for the final verification.
+    ///
+    /// Removing a single fault shows whether that fault is the cause. This matters more than the
+    /// verification, so it is tried as long as there is time for one run.
     fn reduce(&mut self) -> Result<(), Failure> {
         while let Some((step, plan)) = self.shrink.next(self.targets) {
             let needed = match step.removed_fault(self.shrink.best()) {
@@ -200,7 +203,8 @@ impl Search<'_> {
             self.announce(&step.to_string(), &plan, Some(remaining));
             let (reaches_rate, tally) = self.try_plan(&plan, u32::MAX)?;
 
-            // Undecided runs prove nothing, so they are not in `tally.rate`.
+            // The finding is absent if it never occurred, and the decided runs alone rule out the
+            // required rate. Undecided runs prove nothing, so they are not in `tally.rate`.
             let is_absent = tally.rate.hits == 0
                 && tally.rate.reaches(self.args.rate, self.args.times) == Some(false);
             if is_absent {
@@ -232,6 +236,7 @@ impl Search<'_> {
             };
             let mut tally = (self.measure)(self.shrink.best(), &is_enough)?;
             match reaches(&tally) {
+                // The budget or a signal ended the runs before they decided anything.
                 None => break,
                 Some(true) => self.outcome = Outcome::Verified,
                 Some(false) => {
@@ -298,8 +303,10 @@ impl Search<'_> {
     }
 }
 
-/// Returns the rate in which undecided runs are misses. If the plan `needs_coverage`, so are the
-/// hits that would be undecided without the bug, since such a plan could never confirm its fix.
+/// Returns the rate of `tally`, counting undecided runs as misses.
+///
+/// A *thin hit* shows the finding, but exercised too little to be valid without the bug. If the
+/// plan `needs_coverage`, thin hits are misses too, since such a plan could never confirm a fix.
 fn strict(tally: &Tally, needs_coverage: bool) -> Rate {
     let discounted = if needs_coverage { tally.thin_hits } else { 0 };
     Rate {
@@ -308,6 +315,7 @@ fn strict(tally: &Tally, needs_coverage: bool) -> Rate {
     }
 }
 
+/// Prints the progress line after a run.
 fn report(tally: &Tally, times: u32) {
     let hits = tally.rate.hits;
     let runs = tally.runs();
