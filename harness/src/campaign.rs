@@ -9,6 +9,9 @@
 //! ```
 //!
 //! `ordeal mutants`, `replay` and `shrink` use the same components.
+//!
+//! A *case* is one run, and a *shard* is the part of the cases that one machine executes. The
+//! *pool* runs them concurrently.
 
 mod child;
 mod directory;

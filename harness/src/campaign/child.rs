@@ -82,6 +82,8 @@ pub(crate) fn run(
     let log = directory.join("log.txt");
     let runs = confined::entry(directory)?.join("runs");
     let earlier = runs.join("latest");
+    // The undo log lists the faults that are still active in an external cluster. It must not be
+    // deleted with the earlier attempt.
     if UndoLog::is_needed(&earlier) {
         return Err(Failure::usage(format!(
             "an earlier attempt may have left faults active; first run `ordeal heal {}`",
@@ -111,6 +113,7 @@ pub(crate) fn run(
     })
 }
 
+/// Returns the `ordeal run` command for the `plan` file, with its results in `directory`.
 fn command(plan: &Path, options: &ChildOptions, directory: &Path) -> Command {
     // This path stays valid even if the binary has been replaced on disk.
     let mut command = Command::new("/proc/self/exe");
@@ -120,6 +123,7 @@ fn command(plan: &Path, options: &ChildOptions, directory: &Path) -> Command {
     command.args(["run", "--with-parent", &own_pid]).arg(plan);
 
     if options.is_generated {
+        // This hidden flag lets the child generate the plan's faults again.
         command.arg("--drawn");
     }
     if let Some(file) = &options.target_file {
@@ -132,7 +136,7 @@ fn command(plan: &Path, options: &ChildOptions, directory: &Path) -> Command {
         command.arg(format!("--limit={limit}"));
     }
 
-    // This process has already checked the permission.
+    // The parent has already checked that the user allows faults on an external cluster.
     command.arg("--allow-faults");
     command.arg("--results").arg(directory);
     command
@@ -178,9 +182,11 @@ fn describe_failure(status: ExitStatus, log: &Path) -> String {
     Vec::from_iter(lines.filter(|line| !line.is_empty())).join("; ")
 }
 
-/// Returns the run in `directory` if it found a new violation. A run that is missing from the
-/// journal, for example because the disk was full, must not be repeated: the violation might not
-/// recur.
+/// Returns the run in `directory` if an earlier command left one there with a violation that is not
+/// a known finding.
+///
+/// Such a run can be missing from the journal, for example because the disk was full. It must not
+/// be repeated, because the violation might not recur.
 pub(crate) fn earlier_violation(directory: &Path) -> Option<ChildRun> {
     let runs = confined::inside(directory, "runs").ok()?;
     let (run, verdict) = open_with_findings(&runs).ok()?;

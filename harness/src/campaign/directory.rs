@@ -1,5 +1,8 @@
 //! The directory of a campaign: its files, its state, and the results of the earlier times that it
 //! ran.
+//!
+//! A *shard* is the part of the campaign's runs that one machine executes. A *build* identifies the
+//! code under test. A *baseline* is an earlier result with which the findings are compared.
 
 use super::journal::lines;
 use super::matrix::CaseEntry;
@@ -43,7 +46,7 @@ pub(crate) struct State {
     pub(crate) builds: BTreeMap<String, Build>,
     /// The known findings of the targets, including those that have expired.
     pub(crate) known: BTreeSet<KnownEntry>,
-    /// The shards that ran to their end, or to that of their budget.
+    /// The shards, as `N/M`, that executed all their runs or used up their budget.
     pub(crate) finished: BTreeSet<String>,
     /// Whether the latest command is still running, or ended before its runs had their verdicts.
     pub(crate) is_unfinished: bool,
@@ -56,6 +59,8 @@ impl State {
 
     /// Returns true if `shard` can continue with the stored results, when it would test `builds`.
     /// `has_open_runs` is true if some of its runs have no verdict yet.
+    ///
+    /// Results of another build are never reused, and repeating a finished shard tests it again.
     pub(crate) fn can_resume(
         &self,
         shard: Shard,
@@ -122,6 +127,7 @@ impl StoredCampaign {
         let usable = earlier
             .enumerate()
             .filter(|(_, stored)| has_verdict(stored));
+        // Tuples compare in order, so having finished outweighs being recent.
         let best = usable.max_by_key(|(position, stored)| {
             let is_finished = !stored.state.is_unfinished;
             (is_finished, *position)
@@ -148,6 +154,7 @@ impl StoredCampaign {
     }
 }
 
+/// Reads the state, or returns the default for a campaign of an older version, which has none.
 fn read_state(path: &Path) -> io::Result<State> {
     match confined::read(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(State::default()),
@@ -194,7 +201,8 @@ pub(crate) fn archive(directory: &Path) -> io::Result<PathBuf> {
     let destination = confined::inside(directory, name)?;
     fs::create_dir_all(&destination)?;
 
-    // The campaign file stays, because the user may have named this directory instead of a file.
+    // Copy the campaign file instead of moving it. If the user named this directory instead of a
+    // file, this copy is the campaign's only definition.
     if let Ok(text) = confined::read(&directory.join(FILE)) {
         confined::replace(&destination.join(FILE), text)?;
     }

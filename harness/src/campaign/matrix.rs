@@ -1,4 +1,8 @@
 //! Expands a campaign into one plan for each seed × target × workload × nemesis × defect.
+//!
+//! Each such run is a *case*. A *nemesis* selects the faults, and a *theme* is a dangerous
+//! situation that a run repeats in an *episode*. A `Draft` holds a plan's settings before they are
+//! validated.
 
 use crate::config::names;
 use crate::config::span::Span;
@@ -52,7 +56,7 @@ pub(crate) struct Campaign {
     pub(crate) plan: Option<PathBuf>,
     /// The file of known findings, instead of the one next to each `target.toml`.
     pub(crate) known: Option<PathBuf>,
-    /// A directory of plans that run before the seeds.
+    /// A directory of plans that reproduced earlier bugs. They run before the seeds.
     pub(crate) regressions: Option<PathBuf>,
     /// Plan settings that override `plan`.
     #[serde(default)]
@@ -105,7 +109,8 @@ pub(crate) struct CaseEntry {
     /// The themes of the run's episodes.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) themes: BTreeSet<String>,
-    /// For a run with episodes: each setting that seeds vary, and whether the run has it.
+    /// For a run with episodes: each setting that seeds vary, such as a node flag or the cluster
+    /// size, and whether this run has it.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) settings: BTreeMap<String, bool>,
 }
@@ -191,8 +196,8 @@ impl Campaign {
         toml::to_string(self).expect("a campaign can be represented as TOML")
     }
 
-    /// Returns the runs of all seeds, in their order, so that a partial campaign covers every
-    /// combination. Without `seeds`, returns only those of the first seed.
+    /// Returns the runs of all seeds. They are ordered by seed, so that even a campaign that stops
+    /// early covers every combination. Without `seeds`, returns only the runs of the first seed.
     ///
     /// # Errors
     /// If the campaign or one of its plans is invalid.
@@ -222,6 +227,8 @@ impl Campaign {
             for choice in self.choices() {
                 let invalid = |error| invalid_run(&choice.describe(seed), error);
                 let mut flags = self.flags(&choice, seed).map_err(invalid)?;
+                // A search takes new seeds until its budget ends. It favors rounds whose steps are
+                // generated at random, because repeating the fixed themes finds little more.
                 let is_search = self.seeds.is_none();
                 if is_search {
                     flags.favor_generated_rounds(&file);
@@ -235,6 +242,7 @@ impl Campaign {
         deduplicate(cases)
     }
 
+    /// Rejects settings that conflict, and campaigns without an end or with too many runs.
     fn check(&self) -> Result<(), Failure> {
         if self.jobs == Some(0) {
             return Err(Failure::usage("`jobs` must be at least 1, got 0"));
@@ -351,13 +359,14 @@ impl Case {
         case.is_regression = true;
         case.entry.case = format!("regression-{name}-{number}");
         case.entry.nemesis = format!("regression {name}");
+        // A regression does not count toward the coverage of themes and settings.
         case.entry.themes.clear();
         case.entry.settings.clear();
         case
     }
 
     fn new(plan: Plan, is_generated: bool, choice: &CaseChoice<'_>, targets: &Targets) -> Self {
-        // A mix is named after its file.
+        // A mix of built-in workloads that comes from a file is named after that file.
         let is_built_in = plan.capabilities().has_built_in_operations;
         let mix = choice
             .workload
@@ -373,6 +382,7 @@ impl Case {
         parts.extend(choice.defect.cloned());
         parts.push(plan.seed.to_string());
 
+        // `seed::derive` serves here as a hash function that is the same on every machine.
         let identity = PlanFile::of(&plan).identity();
         let hash = seed::derive(0, &identity, 0).next_u64();
         let episodes = plan.faults.episodes();

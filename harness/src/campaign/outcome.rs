@@ -1,4 +1,8 @@
 //! The outcome of one run of a campaign, as stored in its journal.
+//!
+//! A *finding* is a distinct violation, and its *signature* identifies it across runs. It is
+//! *known* if the user has accepted it. An *axis* is one category of a verdict, such as
+//! consistency. A run's *ground* is the main reason why it is not valid.
 
 use super::matrix::CaseEntry;
 use crate::evidence::StoredRun;
@@ -22,9 +26,9 @@ pub(crate) struct CaseOutcome {
     pub(crate) case: String,
     /// A hash of the plan. A changed plan is a different run.
     pub(crate) plan: String,
-    /// The exit code of the run's true result, in which known findings count too.
+    /// The exit code that the run would have if none of its findings were known.
     pub(crate) exit: u8,
-    /// The status that remains if all `findings` are known.
+    /// The run's status apart from its findings. It is set only if all `findings` are known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) with_known: Option<WithKnown>,
     /// The distinct findings. Older versions stored only `ground`.
@@ -46,13 +50,14 @@ pub(crate) struct CaseOutcome {
     /// Whether the run reached each of the target's log events and coverage assertions.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) events: BTreeMap<String, bool>,
-    /// How often it reached each dangerous situation that its protocol events can show.
+    /// How often the run reached each dangerous situation that the nodes' protocol events can show.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) situations: BTreeMap<String, u64>,
-    /// The number of failures that each excuse has covered.
+    /// For each excuse, which is a rule that says why a failure does not count: the number of
+    /// failures that it applied to.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) excuses: BTreeMap<String, u64>,
-    /// The themes of which a round counted.
+    /// The themes, or dangerous situations, of which at least one attempt counted toward coverage.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) themes: BTreeSet<String>,
     /// The part of its plan that the run tested, if its time cut it short.
@@ -89,6 +94,8 @@ impl Ground {
     /// Returns the signature of a run that has no stored findings, and whose status is `exit`.
     pub(super) fn signature(&self, exit: Exit) -> Signature {
         let kind = AnomalyKind::named(&self.kind);
+        // `cause` holds either a fault class or a message. It is a message for crashes, assertions
+        // and undecided runs, and a fault class for the other violations.
         let is_fault_class = exit.validity() == Validity::Invalid
             && kind != AnomalyKind::Crash
             && self.origin != Origin::Check(Axis::Assertions);
@@ -113,6 +120,7 @@ impl Ground {
 
         let (axis, result) = verdict.all_axes().find(|(axis, _)| *axis == first.axis)?;
         let signature = &first.signature;
+        // Prefer the kind as the check stored it, which the finding's group of anomalies has.
         let mut groups = verdict.groups.iter();
         let group =
             groups.find(|group| group.first.axis == axis && group.anomaly_kind() == signature.kind);
@@ -139,7 +147,8 @@ impl Ground {
                 Validity::Invalid => axis == Axis::Coverage,
             };
             let inconclusive = result.findings.iter().filter(is_inconclusive);
-            // `max_by_key` returns the last of equal elements.
+            // Take the first of the worst checks. `max_by_key` returns the last of equal elements,
+            // so the order is reversed.
             let check = inconclusive.rev().max_by_key(|check| check.validity)?;
 
             let anomaly = check.anomalies.first();
@@ -156,8 +165,8 @@ impl Ground {
     }
 }
 
-/// Returns the signatures of the findings of `verdict`, new ones first. If it has none but is
-/// undecided, returns that of the reason.
+/// Returns the signatures of the findings of `verdict`, those that are not known first. If the run
+/// has no finding but is undecided, returns one signature for the reason.
 pub(crate) fn problems(verdict: &Verdict) -> Vec<Signature> {
     if verdict.findings.is_empty() {
         let ground = Ground::of_undecided(verdict);

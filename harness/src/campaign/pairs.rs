@@ -1,4 +1,7 @@
 //! The pairs of a theme and a setting of the target that a campaign has covered.
+//!
+//! A *theme* is a dangerous situation, and a *round* is one attempt at it. A theme is covered with
+//! a setting if a run with that setting had a round that counted toward the run's coverage.
 
 use super::matrix::CaseEntry;
 use super::outcome::CaseOutcome;
@@ -12,7 +15,7 @@ pub(crate) struct SettingCoverage {
     pub(crate) setting: String,
     /// The themes of which a round counted in a run with this setting.
     pub(crate) covered: BTreeSet<String>,
-    /// The other themes that apply to it.
+    /// The themes that were planned with this setting, but not covered.
     pub(crate) missing: BTreeSet<String>,
 }
 

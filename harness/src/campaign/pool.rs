@@ -37,11 +37,14 @@ impl<T> Default for JobResult<T> {
 
 /// Executes jobs concurrently, each with its own child process.
 pub(crate) struct RunPool {
+    /// The pids of the running children.
     children: Mutex<BTreeSet<i32>>,
+    /// The first signal that this process received.
     interrupt: Interrupt,
     /// Whether the children were signaled to stop. It is set while `children` is locked, so every
     /// child is either signaled or never started.
     is_ended: AtomicBool,
+    /// The time after which no job starts.
     until: Option<Instant>,
     /// Whether the runs that are in progress at `until` are stopped.
     is_strict: bool,
@@ -52,6 +55,7 @@ struct Queue<T, E> {
     pending: VecDeque<T>,
     running: u16,
     parallelism: Parallelism,
+    /// The first error of a job.
     failure: Option<E>,
 }
 
@@ -236,6 +240,7 @@ impl RunPool {
     /// Forwards `signals` until their sender is dropped, and stops the children of a strict pool
     /// when its time is up.
     fn watch(&self, signals: &Receiver<Signal>) {
+        // Only a strict pool has to wake up at its deadline. After that, just forward signals.
         while self.is_strict
             && let Some(left) = self.time_left()
         {
@@ -256,6 +261,7 @@ impl RunPool {
         }
     }
 
+    /// Records `signal`, so that no more jobs start, and passes it on to the children.
     fn forward(&self, signal: Signal) {
         let is_first_signal = self.interrupt.request(signal as u8);
         if is_first_signal {

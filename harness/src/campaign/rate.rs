@@ -1,4 +1,6 @@
 //! The reproduction rate of a violation, with its confidence interval.
+//!
+//! A *hit* is a run that reproduces the violation, and an *absence* is a run that does not.
 
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -58,6 +60,8 @@ impl Rate {
     /// Describes how often, with 99% confidence, a violation can still occur after `absences` runs
     /// without it: `at most 1 run in 5`.
     pub(crate) fn describe_remainder(absences: u32) -> String {
+        // This is the rate p at which that many absences in a row have the probability
+        // `SIGNIFICANCE`: (1 - p)^absences = `SIGNIFICANCE`.
         let highest = 1.0 - SIGNIFICANCE.powf(1.0 / f64::from(absences));
         if highest > 0.5 {
             format!("at most {}% of runs", (highest * 100.0).ceil())

@@ -1,4 +1,7 @@
 //! A directory of shrunk plans, which a campaign runs first, on the code that it tests.
+//!
+//! Each plan is the result of `ordeal shrink`: a small plan that reproduced a bug. Running it on
+//! the current target shows whether that bug has returned.
 
 use super::matrix::Case;
 use crate::config::unreadable::with_fix;
@@ -85,6 +88,7 @@ fn on_current_target(
         ));
     };
 
+    // A flag that is `None` would leave the stored value in effect, so clear those values first.
     stored.node_binary = None;
     stored.defects = None;
     let flags = Draft {

@@ -1,4 +1,7 @@
 //! Runs one plan repeatedly to measure how often a finding recurs.
+//!
+//! A *finding* is a distinct violation, and a *hit* is a run that has the sought one. A finding's
+//! *symptom* is its kind and message, without the details of one run.
 
 use super::child::{ChildOptions, ChildRun, no_verdict, run};
 use super::outcome::problems;
@@ -38,11 +41,11 @@ pub(crate) struct Replays<'a> {
 /// The results of the runs of one measurement.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Tally {
-    /// The runs that either show the finding or could have.
+    /// The hits, among the runs that tested enough to show the finding.
     pub(crate) rate: Rate,
-    /// The number of other runs.
+    /// The number of runs without the finding that tested too little to show it.
     pub(crate) undecided: u32,
-    /// The number of runs that show the finding, but would be undecided without it.
+    /// The number of hits whose run exercised too little to be valid once the bug is fixed.
     pub(crate) thin_hits: u32,
     /// The symptoms of the other findings that are not known.
     pub(crate) others: BTreeSet<Signature>,
@@ -86,17 +89,20 @@ impl Tally {
         }
 
         let is_covered = verdict.coverage.validity == Validity::Valid;
-        // Another violation can end a run, or hide the result of a check.
+        // The absence of the finding means something only if the run tested all that it should.
+        // Another violation can end a run early, or hide the result of a check.
         let is_complete = is_covered
             && verdict.interrupted.is_none()
             && verdict
                 .axes()
                 .iter()
                 .all(|(_, axis)| axis.validity != Validity::Unknown);
-        // Timing decides whether a history that is not linearizable gets a more precise name.
+        // Timing decides whether a bug gets a precise name, such as `stale read`, or is only
+        // reported as `not linearizable`. A run with the latter may thus have the sought bug.
         let may_be_unnamed = side_effects(&sought.kind).contains(&AnomalyKind::NotLinearizable)
             && others.contains(&Signature::of_kind(AnomalyKind::NotLinearizable));
 
+        // `Exit::Known` is a run that passes, apart from findings that the user has accepted.
         if is_hit || (is_complete && !may_be_unnamed) || verdict.status() == Exit::Known {
             tally.rate.count(is_hit);
         } else {
@@ -153,7 +159,8 @@ impl Replays<'_> {
         self.count(times, || self.once(&text, &options, prefix), is_enough)
     }
 
-    /// Implements [`Replays::measure`] for any function `once` that executes one run.
+    /// Implements [`Replays::measure`] for any function `once` that executes one run, and returns
+    /// its tally and the machine's load during it.
     fn count(
         &self,
         times: u32,
@@ -210,6 +217,7 @@ impl Replays<'_> {
         };
 
         tally.took = start.elapsed();
+        // Keep the directories of hits, of undecided runs and of other findings, for the user.
         if tally.rate.hits > 0 {
             tally.kept.push(directory);
         } else if tally.undecided == 0 && tally.others.is_empty() {

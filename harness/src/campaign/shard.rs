@@ -80,6 +80,7 @@ impl Shard {
                 return Err(ShardError::Matrix(job));
             }
 
+            // The closure only lets `?` turn any invalid number into `None`.
             let shard = || Self::at(parse(&index)?.checked_sub(first_index)?, parse(&total)?);
             return shard().map(Some).ok_or_else(invalid);
         }
@@ -95,8 +96,9 @@ impl Shard {
         Self::new(position.checked_add(1)?, of)
     }
 
-    /// Returns the shard of a task whose array is a range with several tasks, such as `0-7` or
-    /// `10-40:10`. Slurm does not pass the members of a list to its tasks.
+    /// Returns the shard of a Slurm task whose array is a range with several tasks, such as `0-7`
+    /// or `10-40:10`. Returns `None` for a list such as `1,5,6`, because Slurm does not pass its
+    /// members to the tasks, so the position of this task is unknown.
     fn of_slurm_task(variable: impl Fn(&str) -> Option<String>) -> Option<Self> {
         let text = |name: &str| variable(&format!("SLURM_ARRAY_TASK_{name}"));
         let number_or = |name: &str, default| text(name).map_or(default, |text| parse(&text));
@@ -105,6 +107,7 @@ impl Shard {
         let first = number_or("MIN", Some(0))?;
         let step = number_or("STEP", Some(1))?;
 
+        // The array is a range if it ends where such a range would, and this task is on its grid.
         let last = first.checked_add(step.checked_mul(count - 1)?)?;
         let offset = task.checked_sub(first)?;
         let is_range = number_or("MAX", Some(last))? == last && offset.checked_rem(step)? == 0;

@@ -1,7 +1,7 @@
 //! Chooses the next smaller plan to try, given whether the previous one reproduced the violation.
 //!
 //! ```text
-//!   only its candidates or the faults before it ─▶ no closing steps ─▶ drop groups of faults or
+//!   only the suspected or the latest faults ─▶ no closing steps ─▶ drop groups of faults or
 //!     rounds ─▶ drop each fault ─▶ drop steps ─▶ shorter faults ─▶ fewer clients ─▶ fewer nodes
 //! ```
 //!
@@ -9,6 +9,10 @@
 //!
 //! This module performs no I/O. The search is greedy, and backtracks only if the smallest plan
 //! fails its final verification.
+//!
+//! A plan has either a *schedule*, which lists faults with their times, or *episodes*, which repeat
+//! *rounds* of *steps*. The *closing steps* change the leader and restart nodes before the final
+//! reads. A *tally* holds the results of a plan's runs.
 
 mod start;
 mod steps;
@@ -32,7 +36,7 @@ const BETWEEN_MS: u64 = 1_000;
 /// The time for which a shortened plan continues after its last fault.
 const AFTER_MS: u64 = 3_000;
 
-/// The most steps that are removed at once: about one term of a generated round.
+/// The most steps that are removed at once. A generated round has about this many per election.
 const STEPS_AT_ONCE: usize = 8;
 
 /// The most faults that are removed one by one before anything larger is tried.
@@ -178,7 +182,9 @@ impl Shrink {
         let rounds = Reduction::Without(Chunk::first(removable_count(&plan).div_ceil(2)));
         let steps = Reduction::WithoutSteps(Chunk::first(STEPS_AT_ONCE));
 
-        // Single faults come first if they are few. Repetitions only give a situation more chances.
+        // With few distinct faults, removing each is cheap and shows the cause, so that comes
+        // first. Rounds then go last, because repeating them only gives the bug more chances to
+        // occur.
         let removals = if steps::faults(&plan).len() <= FEW_FAULTS {
             [Reduction::EachFault, steps, rounds]
         } else {
@@ -210,7 +216,7 @@ impl Shrink {
         }
     }
 
-    /// Tries these `faults` of a schedule alone, before anything else is removed.
+    /// Makes the first candidate keep only the scheduled faults with the ids `faults`.
     pub(crate) fn suspect(&mut self, faults: Vec<u32>) {
         self.untried.push_front(Reduction::Only(faults));
     }
@@ -262,13 +268,14 @@ impl Shrink {
             .expect("the original plan is always kept")
     }
 
-    /// Replaces the runs of the smallest plan.
+    /// Replaces the tally of the smallest plan with a new measurement.
     pub(crate) fn seen(&mut self, tally: Tally) {
         self.last_mut().tally = tally;
     }
 
     /// Returns the number of candidates that are left, if none of them reproduces the violation.
     pub(crate) fn remaining(&self, targets: &Targets) -> usize {
+        // Simulate the rest of the search on a copy.
         let mut rest = Shrink {
             reproducing: vec![self.last().clone()],
             untried: self.untried.clone(),
@@ -319,7 +326,8 @@ impl Shrink {
         self.enqueue_next(&reduction, has_reproduced);
     }
 
-    /// Records that the last candidate never reproduced the violation, although it could have.
+    /// Records that the last candidate never reproduced the violation, in runs that tested enough
+    /// to show it. If the candidate lacked just one fault, that fault has proved necessary.
     pub(crate) fn record_absence(&mut self) {
         if let Some((reduction, _)) = &self.tried
             && let Some(fault) = reduction.removed_fault(self.best())
@@ -342,6 +350,7 @@ impl Shrink {
     /// violation.
     fn enqueue_next(&mut self, previous: &Reduction, has_reproduced: bool) {
         let next = match previous {
+            // This is only a placeholder, which expands to the faults that are left by now.
             Reduction::EachFault => {
                 let faults = Vec::from_iter(steps::faults(self.best()).into_iter().cloned());
                 for fault in faults.into_iter().rev() {
@@ -364,7 +373,9 @@ impl Shrink {
                 // Shorten the plan next, so that all later runs are fast.
                 Some(Reduction::Earlier)
             }
+            // Keep halving for as long as the violation recurs.
             Reduction::HalfOfWorkers | Reduction::Shorter => Some(previous.clone()),
+            // Each node needs a client, so fewer nodes allow fewer clients.
             Reduction::Nodes(_) => Some(Reduction::HalfOfWorkers),
             _ => None,
         };
@@ -412,7 +423,7 @@ fn smaller(plan: &Plan, reduction: &Reduction) -> Option<Plan> {
                 }
             }
         }
-        // Both must leave each node a standard worker, or the run would test too little.
+        // Each serving node must keep an ordinary client, or the run would test too little.
         Reduction::NoExtraWorkers | Reduction::HalfOfWorkers if has_few_workers => return None,
         Reduction::NoExtraWorkers => {
             let workers = plan.clients.worker_count().max(1);
@@ -470,6 +481,8 @@ fn close_gaps(faults: &mut [ScheduledFault]) -> u64 {
     let mut moved_end = BEFORE_MS.saturating_sub(BETWEEN_MS);
     let mut shift_ms = 0;
     for fault in faults {
+        // This fault overlaps no earlier one, so it gets a new shift. The faults that overlap it
+        // reuse that shift.
         if fault.at_ms >= end {
             let at = moved_end + BETWEEN_MS;
             shift_ms = fault.at_ms.saturating_sub(at);

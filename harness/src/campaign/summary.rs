@@ -1,5 +1,9 @@
 //! Aggregates the outcomes of a campaign, and compares its findings with those of an earlier one.
 //! The result does not depend on where or when the runs took place.
+//!
+//! A *finding* is a distinct violation. Its *signature* identifies it across runs, and its
+//! *symptom* is the part of that which says what went wrong: the kind and the message. A finding is
+//! *known* if the user has accepted it. The *baseline* is the earlier campaign.
 
 use super::matrix::CaseEntry;
 use super::outcome::CaseOutcome;
@@ -37,7 +41,7 @@ pub(crate) struct Group {
     pub(crate) target: String,
     /// The part of the signatures that they share; see [`Signature::symptom`].
     pub(crate) symptom: Signature,
-    /// The status that this alone gives a run.
+    /// The exit status of a run that has only this problem.
     pub(crate) exit: Exit,
     /// The entry that covers the finding, if it is known.
     pub(crate) known: Option<KnownEntry>,
@@ -109,7 +113,7 @@ impl Absence {
     }
 }
 
-/// The uses of one excuse in a campaign.
+/// The uses in a campaign of one excuse, which is a rule that says why a failure does not count.
 #[derive(Default)]
 pub(crate) struct ExcuseCount {
     pub(crate) failures: u64,
@@ -120,6 +124,7 @@ pub(crate) struct ExcuseCount {
 impl Summary {
     /// Summarizes the `outcomes` that belong to `cases`, ignoring any others.
     pub(crate) fn of(cases: &[CaseEntry], outcomes: &[CaseOutcome]) -> Self {
+        // A run can have several outcomes, if it was repeated or is in several merged journals.
         let mut done: BTreeMap<_, &CaseOutcome> = BTreeMap::new();
         for outcome in outcomes {
             let known = done.entry(outcome.run()).or_insert(outcome);
@@ -194,6 +199,7 @@ impl Summary {
         let is_unreached = |situation: &Situation| {
             let runs = self.runs.iter();
             let counts = runs.filter_map(|run| run.situations.get(situation.name()));
+            // A run lists a situation only if its events could show it.
             counts.max() == Some(&0)
         };
         Situation::ALL
@@ -282,7 +288,7 @@ impl Group {
 /// One problem of a run, which puts it into a group.
 struct Problem {
     signature: Signature,
-    /// The status that this alone gives the run.
+    /// The exit status of a run that has only this problem.
     exit: Exit,
     known: Option<KnownEntry>,
 }
@@ -346,12 +352,15 @@ fn add_to_groups(groups: &mut Vec<Group>, target: &str, run: &CaseOutcome) {
 
         let group = &mut groups[index];
         *group.signatures.entry(signature).or_default() += 1;
+        // Several findings of one run can belong to the same group, which lists the run once.
         if group.runs.last() != Some(run) {
             group.runs.push(run.clone());
         }
     }
 }
 
+/// Sorts the runs of each group by length, and the groups by severity and then by their shortest
+/// run.
 fn sorted(mut groups: Vec<Group>) -> Vec<Group> {
     for group in &mut groups {
         group.runs.sort_by_key(CaseOutcome::length);

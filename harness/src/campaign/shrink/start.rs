@@ -7,6 +7,10 @@
 //! A bug usually depends on lucky timing, so running its round once would seldom show it again, and
 //! the whole plan takes minutes. The first plans therefore repeat that round in one cluster, with
 //! only the workload that showed the bug.
+//!
+//! An *episode* repeats one dangerous situation, its *theme*, in *rounds*. An *incident* is one
+//! occurrence of the violation. Its *window* here is its round, and the adjacent rounds that have
+//! one of the suspected faults.
 
 use crate::config::span::Span;
 use crate::plan::{ClosingSteps, Plan, Variants, can_be_run};
@@ -24,10 +28,10 @@ const ROUNDS_MAX: usize = 3;
 /// The most operations per second that a client of a small plan sends.
 const RATE_PER_CLIENT_MAX: u32 = 40;
 
-/// One incident of a finding.
+/// One incident of the violation, with the faults that may have caused it.
 #[derive(Clone, Debug)]
 pub(crate) struct Suspect {
-    /// The id of its cause, or else those of its candidates.
+    /// The ids of the faults that are proved to be its cause, or else of all that could be.
     pub(crate) faults: Vec<u32>,
     /// The time at which it occurred, in nanoseconds.
     pub(crate) time_ns: u64,
@@ -68,6 +72,7 @@ pub(crate) fn promising_plans(
         }
     };
 
+    // If no fault could have caused an incident, the bug may need none at all.
     let unprovoked = suspects.iter().find(|suspect| suspect.faults.is_empty());
     if let Some(suspect) = unprovoked
         && !played.is_empty()
@@ -85,6 +90,7 @@ pub(crate) fn promising_plans(
             alone.map(with_few_clients),
         );
 
+        // Only the first suspect gets this larger and slower plan.
         if index == 0 {
             let widened = location.repeated(plan, location.window());
             add(format!("{label} and its window, with all clients"), widened);
@@ -94,6 +100,7 @@ pub(crate) fn promising_plans(
     if let Some(Location { episode, .. }) = locations.first() {
         let alone = Variants::of(plan).with_only_episode(episode.number);
         let shorter = alone.as_ref().and_then(without_unplayed_rounds);
+        // If only one episode ran, a plan with all of that episode would save nothing.
         let candidate = shorter.or(alone.filter(|_| played.len() > 1));
         add(format!("the episode {}", episode.theme), candidate);
     }
@@ -105,7 +112,7 @@ pub(crate) fn promising_plans(
     starts
 }
 
-/// Returns `plan` with its episodes repeated once more, if it has any.
+/// Returns `plan` with its list of episodes doubled, if it has any.
 pub(crate) fn played_twice(plan: &Plan) -> Option<Plan> {
     match plan.faults.episodes() {
         [] => None,
@@ -115,8 +122,11 @@ pub(crate) fn played_twice(plan: &Plan) -> Option<Plan> {
     }
 }
 
-/// Removes the generated rounds that the run did not reach from a plan of one episode, if it has
-/// any. Unlike the later rounds of other themes, they would not repeat the situation.
+/// Shortens a plan of one episode by the generated rounds that the run did not reach. Returns
+/// `None` if there are none.
+///
+/// A generated round has only `terms`, the settings for its steps, until it runs. It would get new
+/// steps, and so would not repeat the situation that showed the bug.
 fn without_unplayed_rounds(alone: &Plan) -> Option<Plan> {
     let mut episode = alone.faults.episodes().first()?.clone();
     let first_unplayed = episode.rounds.iter().position(|it| it.terms.is_some())?;
@@ -180,8 +190,8 @@ impl<'a> Location<'a> {
         first.unwrap_or(self.round)..=last.unwrap_or(self.round)
     }
 
-    /// Returns a plan that repeats `rounds`, with the previous one if they need it. Each repetition
-    /// is an episode, and so has fresh keys.
+    /// Returns a plan that repeats `rounds` for about [`REPEATED_FOR`]. Each repetition is an
+    /// episode of its own, and so has fresh keys.
     fn repeated(&self, plan: &Plan, rounds: RangeInclusive<usize>) -> Option<Plan> {
         let mut alone = Variants::of(plan).with_only_episode(self.episode.number)?;
         alone.phases.closing = ClosingSteps::default();
@@ -204,11 +214,13 @@ impl<'a> Location<'a> {
             let episodes = (0..times).map(|_| episode.clone()).collect();
             Variants::of(&focused).with_episodes(episodes).ok()
         };
+        // If that plan is invalid, the rounds may depend on the previous one, so include it.
         repeat_from(first).or_else(|| repeat_from(first.saturating_sub(1)))
     }
 }
 
-/// Replaces the mix of `plan` by the workload of `suspect`, which also shortens the final reads.
+/// If `plan` runs a mix of workloads, keeps only the one that showed `suspect`. This also shortens
+/// the final reads.
 fn on_workload_of(suspect: &Suspect, mut plan: Plan) -> Plan {
     let mut components = plan.clients.components().into_iter();
     let own = components.find(|it| Some(it.as_str()) == suspect.workload.as_deref());
@@ -218,6 +230,7 @@ fn on_workload_of(suspect: &Suspect, mut plan: Plan) -> Plan {
         plan.clients.mix = None;
         plan.checks.guarantees.select(&[workload]);
 
+        // Remove the read-only clients if this workload has no operations for them.
         let (any_seed, any_worker) = (0, 0);
         if plan.load().read_generator(any_seed, any_worker).is_none() {
             plan.clients.readers = 0;

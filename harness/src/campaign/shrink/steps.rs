@@ -1,5 +1,8 @@
-//! Removes steps from the episodes of a plan. The repetitions of a round or an episode lose a step
-//! together, because they only give one situation several chances.
+//! Removes steps from the episodes of a plan.
+//!
+//! An *episode* has setup steps, followed by *rounds* of steps that inject faults. Equal rounds and
+//! equal episodes only give one situation several chances, so a step is removed from all of them
+//! together. A step or a round *disturbs* the cluster if it has a fault or an admin command.
 
 use super::start::REPEATED_FOR;
 use crate::plan::{Plan, Variants};
@@ -42,7 +45,8 @@ pub(super) fn count(plan: &Plan) -> usize {
 
 /// Returns `plan` without the steps with these `indexes`, or `None` if any of them must stay.
 pub(super) fn without_range(plan: Plan, indexes: Range<usize>) -> Option<Plan> {
-    // A step can depend only on earlier ones.
+    // Remove the last step first. The other indexes then stay valid, and no step is removed before
+    // a later one in the range that depends on it.
     indexes
         .rev()
         .try_fold(plan, |plan, index| without(&plan, index))
@@ -107,6 +111,7 @@ pub(super) fn without_fault(plan: &Plan, fault: &Step) -> Option<Plan> {
     if episodes.iter().any(has_expectation) {
         return None;
     }
+    // Without its only fault, the plan would have no round left, so run just the clients instead.
     if faults(plan) == [fault] {
         return Some(Variants::of(plan).without_faults(REPEATED_FOR));
     }
