@@ -115,7 +115,8 @@ impl RunDirectory {
 
         let runs = self.path.parent().unwrap_or(&self.path);
         let latest = runs.join("latest");
-        // The link resolves only if another run has started since.
+        // `latest` pointed at the removed directory, so it resolves only if another run has started
+        // since.
         if latest.exists() {
             return Ok(());
         }
@@ -127,7 +128,7 @@ impl RunDirectory {
         }
     }
 
-    /// Refers to the directory of a finished run, without locking it.
+    /// Refers to an existing directory, such as that of a finished run, without locking it.
     pub(crate) fn existing(path: PathBuf) -> Self {
         RunDirectory {
             path,
@@ -197,7 +198,8 @@ impl RunDirectory {
             .join(format!("nodes/{node}/{TRACE_DIR}/events.jsonl"))
     }
 
-    /// Appends an event of `kind`, `wiped` or `damaged`, to those of `node`.
+    /// Appends an event of `kind` to the protocol events of `node`, to tell their checker that a
+    /// fault has destroyed the node's data. `kind` is `wiped` or `damaged`.
     ///
     /// # Errors
     /// If the file cannot be written.

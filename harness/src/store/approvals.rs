@@ -1,6 +1,9 @@
 //! The local record of the commands that this installation wrote or that its user approved.
 //!
 //! Each entry is a file that holds the exact text. Its name is a checksum, which only locates it.
+//!
+//! A plan from someone else can name any program, so its commands need the user's approval. This
+//! record keeps ordeal from asking again about the same commands.
 
 use flate2::Crc;
 use nix::unistd::geteuid;
@@ -30,6 +33,7 @@ impl Approvals {
         Approvals(directory.filter(|directory| !is_of_another_user(directory)))
     }
 
+    /// Returns the path of the entry for `text`, or `None` if this user has no record.
     fn file(&self, text: &str) -> Option<PathBuf> {
         let mut checksum = Crc::new();
         checksum.update(text.as_bytes());
@@ -65,6 +69,7 @@ impl Approvals {
 /// Returns true if `path` would be inside another user's directory, as under `sudo --preserve-env`.
 /// Root must neither trust that user's record nor leave its own files there.
 pub(crate) fn is_of_another_user(path: &Path) -> bool {
+    // `path` need not exist yet, so its nearest existing ancestor decides. Uid 0 is root.
     let nearest = path.ancestors().find_map(|path| path.metadata().ok());
     nearest.is_some_and(|nearest| ![0, geteuid().as_raw()].contains(&nearest.uid()))
 }

@@ -41,7 +41,7 @@ pub(crate) fn inside(root: &Path, name: impl AsRef<Path>) -> Result<PathBuf, Uns
     let name = name.as_ref();
     let mut path = root.to_owned();
     for part in name.components() {
-        // `join` also turns an empty path into the current directory.
+        // The directory that holds `part`. Joining `.` makes an empty `root` a valid path.
         let holder = path.join(".");
         match part {
             Component::CurDir => continue,

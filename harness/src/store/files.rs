@@ -32,6 +32,7 @@ pub(crate) fn files(directory: &Path) -> Vec<StoredFile> {
             } else if seen.insert((metadata.dev(), metadata.ino())) {
                 found.push(StoredFile {
                     path: entry.path(),
+                    // `stat` counts blocks of 512 bytes, whatever the file system's block size.
                     bytes: metadata.blocks() * 512,
                     is_file: metadata.is_file(),
                 });
@@ -43,6 +44,7 @@ pub(crate) fn files(directory: &Path) -> Vec<StoredFile> {
 
 /// Formats a size in binary units: `640 KiB`, `12.5 MiB`.
 pub(crate) fn size(bytes: u64) -> String {
+    // Formats `bytes` in units of 2^shift bytes, with one decimal.
     let tenths = |shift: u32| {
         let tenths = (u128::from(bytes) * 10) >> shift;
         format!("{}.{}", tenths / 10, tenths % 10)

@@ -14,9 +14,11 @@ const HOSTS: &str = "/etc/hosts";
 /// If the file cannot be written or mounted.
 pub(crate) fn add_host_names(run_dir: &Path, lines: &str) -> io::Result<()> {
     let path = run_dir.join("hosts");
+    // The file exists only after a successful mount, because it is removed if the mount fails.
     let is_mounted = path.exists();
     fs::write(&path, [lines.as_bytes(), &fs::read(HOSTS)?].concat())?;
-    // A second mount would make the file a mount point, which cannot be removed with its directory.
+    // Mount the file only once. A second mount would make the file itself a mount point, which
+    // cannot be removed with its directory.
     if !is_mounted && let Err(error) = mount_as_hosts(&path) {
         fs::remove_file(&path)?;
         return Err(error);
@@ -28,7 +30,8 @@ fn mount_as_hosts(path: &Path) -> io::Result<()> {
     let none = None::<&str>;
     loop {
         match mount(Some(path), HOSTS, none, MsFlags::MS_BIND, none) {
-            // A deleted file is mounted there, which prevents any further mount.
+            // A file that was since deleted is mounted at `/etc/hosts`, which prevents any further
+            // mount. Unmount it, and try again.
             Err(Errno::ENOENT) => umount2(HOSTS, MntFlags::MNT_DETACH).map_err(|errno| {
                 io::Error::other(format!(
                     "cannot unmount the deleted file behind it ({errno})"

@@ -2,6 +2,9 @@
 //!
 //! `log-times.jsonl` has the length of each log whenever it changed. A line arrived at the first
 //! time at which the log included its end, so any interval can be read without reading the rest.
+//!
+//! Each recorded length is a *mark*. A *journal* lists the messages that a Maelstrom node sent and
+//! received.
 
 use super::confined;
 use ordeal_checker::history::Time;
@@ -65,6 +68,7 @@ struct Mark {
 #[derive(Debug, Default)]
 pub(crate) struct NodeLogs {
     run: PathBuf,
+    /// The machine's monotonic time at which the run's clock was zero, if the run recorded it.
     origin_ns: Option<u64>,
     /// The times and lengths of each log. Both increase, and the last length is that of the file.
     marks: BTreeMap<Node, Vec<Mark>>,
@@ -156,6 +160,7 @@ impl NodeLogs {
 
         // After a read error, the log counts as ending there.
         let _ = read_lines(&log, offsets(marks, during), |end, text| {
+            // The line arrived at the first mark that includes its end.
             let arrival = marks.partition_point(|mark| mark.bytes < end);
             match marks.get(arrival) {
                 Some(&Mark { time, .. }) => visit(LogLine { time, node, text }),
@@ -214,6 +219,8 @@ fn add_mark(marks: &mut Vec<Mark>, new: Mark) {
 /// Makes `marks` end at the actual `length` of their file, which may differ from the recorded one.
 fn end_marks_at(marks: &mut Vec<Mark>, length: u64) {
     let shorter = marks.partition_point(|mark| mark.bytes < length);
+    // The file's end arrived at the first mark that includes it. If the file grew after the last
+    // mark, that mark's time is the best estimate.
     let last = marks.get(shorter).or(marks.last());
     let time = last.map(|mark| mark.time).unwrap_or_default();
     marks.truncate(shorter);
@@ -232,8 +239,22 @@ fn offsets(marks: &[Mark], during: &Range<Time>) -> Range<u64> {
     length_before(during.start)..length_before(during.end.max(during.start))
 }
 
-/// Passes the end and the text of each line of `log` that ends in `range` to `visit`, until it
-/// returns false.
+/// Returns the offset at which the line that contains `offset` starts. Looks back by at most
+/// [`LINE_BYTES_MAX`].
+fn line_start(log: &File, offset: u64) -> io::Result<u64> {
+    let lookback = offset.min(LINE_BYTES_MAX);
+    let mut before = vec![0_u8; usize::try_from(lookback).unwrap_or_default()];
+    log.read_exact_at(&mut before, offset - lookback)?;
+    let earlier_bytes = before
+        .iter()
+        .rev()
+        .take_while(|byte| **byte != b'\n')
+        .count();
+    Ok(offset - earlier_bytes as u64)
+}
+
+/// Passes each line of `log` that ends in the byte `range` to `visit`, until it returns false.
+/// `visit` gets the offset after the line, and the line's text.
 fn read_lines(
     mut log: &File,
     range: Range<u64>,
@@ -243,15 +264,13 @@ fn read_lines(
         return Ok(());
     }
 
-    // The first line may have begun earlier.
-    let lookback = range.start.min(LINE_BYTES_MAX);
-    let mut line = vec![0; usize::try_from(lookback).unwrap_or_default()];
-    log.read_exact_at(&mut line, range.start - lookback)?;
-    let earlier_bytes = line.iter().rev().take_while(|byte| **byte != b'\n').count();
-    let mut end = log.seek(SeekFrom::Start(range.start - earlier_bytes as u64))?;
+    // The first line may have begun before `range`.
+    let first_line_start = line_start(log, range.start)?;
+    let mut end = log.seek(SeekFrom::Start(first_line_start))?;
 
     let is_end_of_log = range.end >= log.metadata()?.len();
     let mut reader = BufReader::new(log.take(range.end - end));
+    let mut line = Vec::new();
     while end < range.end {
         line.clear();
         let mut count = (&mut reader)
@@ -259,7 +278,8 @@ fn read_lines(
             .read_until(b'\n', &mut line)?;
         let mut is_complete = line.ends_with(b"\n");
         if !is_complete {
-            // The line is too long, or `range` ends inside it. Its last byte tells which.
+            // Either the line is too long, or `range` ends inside it. Skip its rest: it is complete
+            // if that ends with a newline, or at the end of the log.
             count += reader.skip_until(b'\n')?;
             let mut last_byte = [0];
             log.read_exact_at(&mut last_byte, (end + count as u64).saturating_sub(1))?;

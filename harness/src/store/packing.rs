@@ -29,6 +29,7 @@ pub(super) fn pack(directory: &Path) {
     }
 }
 
+/// Replaces each run of zero blocks in the file at `path` by a hole.
 fn pack_one(path: &Path) -> io::Result<()> {
     let mut options = OpenOptions::new();
     options.read(true).write(true);
@@ -39,6 +40,7 @@ fn pack_one(path: &Path) -> io::Result<()> {
 
     let mut buffer = vec![0; CHUNK];
     let mut at = 0;
+    // The start of the current run of zeros, which is the end of the last block with data.
     let mut zeros_from = 0;
     while let Some(from) = next_written(&file, at)?.filter(|from| *from < length) {
         // Align the read to a block boundary.

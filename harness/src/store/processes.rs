@@ -24,7 +24,8 @@ pub(crate) struct RunProcesses {
     pub(crate) pid_namespace: String,
     /// The start time of the namespace's init process, in clock ticks since boot.
     pub(crate) init_at: u64,
-    /// The mark of the run's processes, if it has no namespace. The two keys above are then empty.
+    /// For a run without namespaces: the number that all its processes inherit, and by which they
+    /// are found. `pid_namespace` and `init_at` are then empty.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) mark: Option<u64>,
 }
@@ -42,8 +43,8 @@ impl ProcessIdentity {
     /// Returns the identity of process `pid`, or `None` if it does not exist or is a zombie.
     pub(crate) fn of(pid: u32) -> Option<Self> {
         let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-        // The name may contain any character, so split after it. The state is field 3, and the
-        // start time is field 22.
+        // The name, in parentheses, may contain any character, so split after it. The first field
+        // after it is the state (field 3), and the start time (field 22) follows 18 other fields.
         let (_, fields) = stat.rsplit_once(") ")?;
         let mut fields = fields.split(' ');
         let is_dead = fields.next()? == "Z";

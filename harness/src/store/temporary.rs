@@ -10,7 +10,8 @@ use std::path::{Path, PathBuf};
 
 /// The prefix of the directory's name.
 const PREFIX: &str = "ordeal-check-";
-/// The file whose presence keeps every process of the check from removing the directory.
+/// The file whose presence prevents the removal. A flag in memory would not do, because the process
+/// that calls `keep` may be a fork of the one that removes the directory.
 const KEEP_FILE: &str = "keep";
 
 /// A directory under the system's temporary directory, which is removed with its contents on drop.
