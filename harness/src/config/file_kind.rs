@@ -44,7 +44,8 @@ const KEYS: [(FileKind, &str); 7] = [
     ),
     (FileKind::Workload, "name generator checker model"),
     (FileKind::Mix, "shares phases"),
-    // An entry that lacks its header would otherwise resemble a plan.
+    // The keys of an entry are listed too. Without its `[[finding]]` header, an entry has them at
+    // the top level, and would otherwise resemble a plan.
     (FileKind::KnownFindings, "finding reason cause message"),
 ];
 
@@ -84,7 +85,8 @@ impl FileKind {
         if let Ok(table) = text.parse::<toml::Table>() {
             return Self::of_table(&table);
         }
-        // TOML with a syntax error may embed a file of any other kind.
+        // An assignment suggests TOML with a syntax error. Make no guess then, because such a file
+        // may embed text of any other kind.
         if text.lines().any(is_assignment) {
             None
         } else if text.lines().any(|line| line.starts_with("services:")) {
@@ -92,6 +94,7 @@ impl FileKind {
         } else if text.trim_start().starts_with('{') && text.contains(":valid?") {
             Some(Self::JepsenResults)
         } else {
+            // These strings occur in the operations of histories in EDN and JSON.
             let marks = [":invoke", ":type :ok", "\"invoke\""];
             marks
                 .iter()

@@ -3,6 +3,9 @@
 //!
 //! A target declares its guarantees, its options may replace some, and flags override the result.
 //! The plan records the outcome, so a later check of the run needs nothing else.
+//!
+//! A *level* is a consistency model or an isolation level, such as `linearizable` or
+//! `read-committed`. One level *implies* another if it is at least as strict.
 
 use crate::config::level::RequestedLevels;
 use crate::config::span::Span;
@@ -52,6 +55,8 @@ impl TryFrom<String> for LevelKey {
     }
 }
 
+/// Deserializes the keys that name workloads. `meaning` resolves `causal`, which is a different
+/// level for objects than for transactions.
 fn levels<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Levels, D::Error> {
     let levels = BTreeMap::<LevelKey, Level>::deserialize(deserializer)?;
     Ok(levels
@@ -65,7 +70,8 @@ impl Guarantees {
         *self == Guarantees::default()
     }
 
-    /// Checks that every workload has the level that it is given.
+    /// Checks that each workload supports the level that it is given, and that `loss_faults` has
+    /// its window.
     pub(crate) fn check(&self) -> Result<(), String> {
         if self.loss_window.is_none() && !self.loss_faults.is_empty() {
             return Err("`loss_faults` requires `loss_window`, such as \"1s\"".to_owned());
@@ -98,7 +104,8 @@ impl Guarantees {
             let mut strictest_first = levels_of(workload).into_iter();
             let common =
                 strictest_first.find(|level| promised.iter().all(|other| other.implies(*level)));
-            // Only levels for objects can lack a common weaker one.
+            // Levels for transactions always imply a common weaker one. Those for single objects
+            // may not, and then only eventual consistency remains.
             let common = common.unwrap_or(Level::Eventual);
             self.levels.insert(workload, common);
         }
@@ -129,8 +136,9 @@ impl Guarantees {
         self.levels = workloads.iter().filter_map(level).collect();
     }
 
-    /// Sets the `requested` levels. One that names no workload applies to all `workloads` that have
-    /// levels of its kind, and one that names its workload takes precedence.
+    /// Sets the levels that `--level` requests for a run of `workloads`. A level that names no
+    /// workload applies to all that have levels of its kind. A level that names its workload takes
+    /// precedence.
     ///
     /// # Errors
     /// If none of the levels applies to any of `workloads`. It is enough that one does, because a
@@ -163,6 +171,7 @@ impl Guarantees {
             return Ok(());
         }
 
+        // No level applied, so choose the most specific error.
         let all = join(workloads);
         match (requested.first(), workloads) {
             (None, _) => Ok(()),

@@ -1,4 +1,7 @@
 //! Parses `--level`, which also accepts the names in Elle's `elle.consistency-model`.
+//!
+//! A *level* is a consistency model or an isolation level. Elle is Jepsen's checker for
+//! transactions.
 
 use crate::config::names::{self, UnknownName};
 use clap::builder::{PossibleValue, TypedValueParser};
@@ -23,8 +26,8 @@ const ELLE_SYNONYMS: [(&str, &str); 10] = [
     ("strict-serializable", "strong-serializable PL-SS"),
 ];
 
-/// The models of Elle that ordeal does not check: the weakest level that implies them, and their
-/// names.
+/// The models of Elle that ordeal does not check. Each pair has the weakest of ordeal's levels that
+/// implies some such models, and their names, separated by spaces.
 const ELLE_UNCHECKED: [(&str, &str); 5] = [
     ("read-atomic", "monotonic-atomic-view"),
     (
@@ -90,7 +93,8 @@ fn level_names() -> impl Iterator<Item = &'static str> {
 fn expand(prefix: &str) -> Result<&'static str, UnknownName> {
     names::meant("level", prefix, level_names()).or_else(|error| {
         let isolation = transaction::Level::ALL.map(|(name, _)| name);
-        // Try the shorter lists of names that earlier versions had, oldest first.
+        // The prefix is unknown or ambiguous today. Try the shorter lists of names that earlier
+        // versions had, oldest first: `causal-cerone` is the most recent addition.
         let oldest_names = ["linearizable", "sequential"].into_iter().chain(isolation);
         let later_names = level_names().filter(|name| *name != "causal-cerone");
         let meant = names::meant("level", prefix, oldest_names);

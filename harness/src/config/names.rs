@@ -40,6 +40,7 @@ const JEPSEN_NAMES: [(&str, &str); 10] = [
 pub(crate) struct UnknownName {
     /// The kind of name that was expected, such as `nemesis`.
     kind: &'static str,
+    /// The text that the user wrote.
     word: String,
     /// The names to suggest.
     likely: Vec<String>,
@@ -83,6 +84,8 @@ impl fmt::Display for UnknownName {
 }
 
 impl UnknownName {
+    /// Creates the error for `word`. `prefixed` has the `known` names that start with it, if it is
+    /// ambiguous.
     fn new(kind: &'static str, word: &str, prefixed: &[&str], known: &[&str]) -> Self {
         let owned = |names: &[&str]| names.iter().map(ToString::to_string).collect();
         UnknownName {
@@ -150,6 +153,8 @@ fn similar<'a>(word: &str, known: &[&'a str]) -> Vec<&'a str> {
 
     let similarity = |name: &str| {
         let name = name.to_lowercase().replace('_', "-");
+        // A name that contains the word is a perfect match, unless the word is so short that most
+        // would.
         if word.len() > 2 && name.contains(&word) {
             1.0
         } else {
@@ -195,9 +200,10 @@ pub(crate) fn workload(name: &str) -> Result<WorkloadName, UnknownName> {
 /// If a prefix matches no name or several names.
 pub(crate) fn expand_nemeses(list: &str, known: &[&str]) -> Result<String, UnknownName> {
     let names = list.split(',').map(|word| match word.trim() {
-        // Validating the plan reports this, with the whole list.
+        // An empty name is reported when the plan is validated, together with the whole list.
         "" => Ok(""),
-        // A prefix that was unique among the released names keeps its meaning.
+        // `known` may also have themes. If those make a prefix ambiguous, try the nemeses alone, so
+        // that a prefix that an earlier release accepted keeps its meaning.
         word => meant("nemesis", word, known.iter().copied())
             .or_else(|error| meant("nemesis", word, nemeses()).or(Err(error))),
     });

@@ -32,6 +32,7 @@ pub(crate) fn parse<T: DeserializeOwned>(text: &str) -> Result<T, String> {
     })
 }
 
+/// Returns a hint about the line at which `error` occurred, if it has one of two common mistakes.
 fn advice(text: &str, error: &toml::de::Error) -> Option<String> {
     let before = text.get(..error.span()?.start)?;
     let line_start = before.rfind('\n').map_or(0, |at| at + 1);
@@ -40,7 +41,8 @@ fn advice(text: &str, error: &toml::de::Error) -> Option<String> {
         .lines()
         .next()?;
 
-    // In a file with valid syntax, these characters are inside of strings or comments.
+    // Suspect a lookalike only after a syntax error. In a file with valid syntax, such characters
+    // can only be inside strings or comments, where they are harmless.
     if text.parse::<toml::Table>().is_err() {
         return lookalike_in(line);
     }
