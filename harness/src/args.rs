@@ -304,6 +304,7 @@ fn option(text: &str) -> Result<(String, String), String> {
     Ok((name.to_owned(), value.to_owned()))
 }
 
+/// Returns the built-in workload that `text` names or abbreviates.
 fn workload(text: &str) -> Result<WorkloadName, UnknownName> {
     names::workload(names::meant("workload", text, names::workloads())?)
 }
@@ -358,6 +359,8 @@ fn checked_plan(named: &Path, plan: PathBuf) -> Result<PathBuf, Failure> {
 }
 
 impl RunArgs {
+    /// Resolves the plan argument to a file, and then expands the other names. If the argument is
+    /// no file but a built-in name, the error suggests the flag that takes it.
     fn complete_with_plan(&mut self, targets: &Targets) -> Result<(), Failure> {
         if let Some(plan) = &mut self.plan {
             let nemesis = self.settings.nemesis.as_deref();
@@ -370,6 +373,7 @@ impl RunArgs {
         Ok(self.complete(targets)?)
     }
 
+    /// Applies the old flag name, and expands the prefixes of target, workload, nemesis and defect.
     fn complete(&mut self, targets: &Targets) -> Result<(), UnknownName> {
         let draft = &mut self.settings;
         if let Some(count) = self.old_long_timeout_clients {
@@ -387,7 +391,8 @@ impl RunArgs {
             *name = names::meant("workload", name, names::workloads())?.to_owned();
         }
         complete_nemesis(draft, self.plan.as_deref())?;
-        // Without `--target`, the plan file may name any target, and it has not been read yet.
+        // Without `--target`, accept the defects of every target, because the plan file may name
+        // any of them and has not been read yet.
         let is_selected = |name: &str| draft.target.as_deref().is_none_or(|target| target == name);
         let selected = targets.iter().filter(|target| is_selected(target.name()));
         let defects: Vec<&str> = selected

@@ -36,7 +36,7 @@ pub(crate) fn suggest_own_flag(error: &mut clap::Error, cli: &clap::Command, arg
             ContextKind::SuggestedArg,
             ContextValue::String(format!("--{own}")),
         );
-        // These would show clap's own guess.
+        // Remove the tip and the usage line, which would show clap's own guess at the flag.
         error.remove(ContextKind::Suggested);
         error.remove(ContextKind::Usage);
     }

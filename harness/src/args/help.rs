@@ -2,7 +2,7 @@
 
 use clap::Arg;
 
-/// Each heading with its flags.
+/// Each heading, with the long names of its flags, separated by spaces.
 const GROUPS: [(&str, &str); 7] = [
     (
         "System",
@@ -44,7 +44,7 @@ Example:
 
 `--help` lists all options, and `ordeal list` the targets, workloads and nemeses.";
 
-/// Puts a flag under its heading.
+/// Puts a flag under its heading, and hides it from `-h` unless it is in [`COMMON`].
 pub(super) fn arrange(arg: Arg) -> Arg {
     let is_in = |names: &str| names.split(' ').any(|name| arg.get_long() == Some(name));
     let Some((heading, _)) = GROUPS.iter().find(|(_, names)| is_in(names)) else {

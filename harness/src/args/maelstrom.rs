@@ -80,6 +80,7 @@ pub(crate) struct MaelstromArgs {
     pub(crate) jepsen: JepsenArgs,
 }
 
+/// Parses a number of seconds, which may have a fraction, up to one day.
 fn seconds(text: &str) -> Result<Duration, &'static str> {
     let number = text
         .parse()
@@ -103,7 +104,7 @@ fn rate(text: &str) -> Result<u32, &'static str> {
     Ok((rate.ceil() as u32).max(1))
 }
 
-/// Returns the number, and whether it is per node.
+/// Parses `6` or `2n`. Returns the number, and true if it is per node.
 fn concurrency(text: &str) -> Result<(u32, bool), &'static str> {
     let per_node = text.strip_suffix('n');
     let count = per_node.unwrap_or(text).parse();

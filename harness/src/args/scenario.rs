@@ -16,7 +16,8 @@ const FORMER: [(&str, &str); 6] = [
     ("s21-write-back", "write-back"),
 ];
 
-/// The flags of `ordeal run` that choose faults or start many runs.
+/// The flags of `ordeal run` that choose faults or start many runs. A scenario is one run with
+/// scripted faults, so its help hides them.
 const INAPPLICABLE: &str = "nemesis fault-duration fault-interval runs budget jobs stop-at-first \
                             shard baseline regressions";
 

@@ -3,7 +3,8 @@
 use super::RunArgs;
 use clap::{Arg, Args};
 
-/// The flags of `ordeal run` that choose faults, limit the time or start many runs.
+/// The flags of `ordeal run` that choose faults, limit the time or start many runs. In a session,
+/// the typed lines decide what happens, so its help hides them.
 const INAPPLICABLE: &str = "nemesis fault-duration fault-interval crash-first-start limit runs \
                             budget jobs stop-at-first shard baseline regressions min-rounds \
                             min-operations";
@@ -48,6 +49,7 @@ impl SessionArgs {
 pub(super) fn arrange(arg: Arg) -> Arg {
     let arg = super::help::arrange(arg);
     let help = match arg.get_long() {
+        // The only argument without a long name is the positional `PLAN`.
         None => "Plan file or run directory whose settings to use, without its faults",
         Some("time") => "Time after which the session ends by itself [default: 24h]",
         Some("workload") => {

@@ -15,9 +15,11 @@ use std::time::Duration;
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 impl MaelstromArgs {
-    /// Returns the plan of the test.
+    /// Returns the settings of the test's plan, which are not validated yet.
     pub(crate) fn draft(&self) -> Result<Draft, Failure> {
         let mut settings = self.settings.clone();
+        // As in Maelstrom, `--node-count` numbers the nodes from n0, and overrides Jepsen's lists
+        // of node ids. Without any of these flags, there are five nodes.
         settings.ids_from_zero = self.node_count.is_some();
         let mut nodes = self.node_count.map_or(5, u32::from);
         if let (None, Some(ids)) = (self.node_count, self.jepsen.node_ids()?) {
@@ -31,13 +33,15 @@ impl MaelstromArgs {
             settings.node_ids = ids;
         }
 
+        // Nodes that may lag get time to converge, or settle, before the final reads.
         let workload = settings.workload;
         let needs_settle_time = workload.is_eventual() || workload == MaelstromWorkload::Kafka;
         let settle = needs_settle_time.then_some(self.settle_time);
         let (clients, is_per_node) = self.concurrency;
 
         let nemesis = nemesis(&self.nemesis, nodes);
-        // A short run must still have time for a whole fault.
+        // Faults and the pauses between them last from half to 1.5 times the mean. The mean is at
+        // most half of the run, so that a short run still has time for a whole fault.
         let mean_ms = self.nemesis_interval.min(self.time_limit / 2).as_millis();
         let fault_range = format!("{}ms..{}ms", (mean_ms / 2).max(1), (mean_ms * 3 / 2).max(1));
         let fault_range = if nemesis == "none" {
@@ -47,7 +51,7 @@ impl MaelstromArgs {
         };
 
         let op_timeout = op_timeout(&settings);
-        // A log is read with many polls, which may lag for the settle time.
+        // The final read of a Kafka log takes many polls, whose results may lag by the settle time.
         let full_read = match workload {
             MaelstromWorkload::Kafka => {
                 (self.settle_time + TIMEOUT * 2).min(Duration::from_secs(600))
@@ -95,8 +99,10 @@ fn op_timeout(settings: &Settings) -> Duration {
     }
 }
 
-/// Returns the list of ordeal's nemeses for the given `names`. Maelstrom's partitions never affect
-/// clients, and one node cannot be partitioned.
+/// Translates Maelstrom's nemesis `names` into a list of ordeal's.
+///
+/// Maelstrom's `partition` never affects clients, so it becomes the partition shapes between nodes
+/// that fit the cluster's size. A single node cannot be partitioned.
 fn nemesis(names: &[String], nodes: u32) -> String {
     let expand = |name| match (name, nodes) {
         ("", _) | ("partition", 1) => None,
@@ -110,7 +116,8 @@ fn nemesis(names: &[String], nodes: u32) -> String {
     }
 }
 
-/// Returns the level at which the workload is checked, if it has levels other than its strictest.
+/// Returns the consistency level at which the workload is checked, or `None` for its default. For
+/// transactions, that is the one among `--consistency-models` that implies all the others.
 fn level(args: &MaelstromArgs) -> Result<Option<Level>, Failure> {
     let workload = args.settings.workload;
     if !workload.is_transactional() {
