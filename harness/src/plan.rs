@@ -110,7 +110,8 @@ use std::sync::Arc;
 /// The version of the plan format.
 pub(crate) const FORMAT: u32 = 1;
 
-/// The fewest themes of which each can take less than a quarter of a run.
+/// The number of distinct themes from which a default run limits each theme to a quarter of its
+/// time. With fewer themes, some theme must take at least a quarter.
 const SHARING_THEMES_MIN: usize = 5;
 
 /// The complete configuration of a run. [`validate`] creates one, and [`read_stored`] reads one
@@ -282,7 +283,11 @@ impl Plan {
             || !self.phases.closing.is_empty()
     }
 
-    /// Returns the first forecast of the episodes. Only those of a default run share its time.
+    /// Returns the initial estimate of how long each episode takes, which the run revises later.
+    ///
+    /// An episode plays one theme, which is a dangerous situation, for several rounds. In a default
+    /// run (nemesis `mixed`) with enough themes, each episode has a share of the time, and skips
+    /// its remaining rounds if it is too slow. No other run has such shares.
     pub(crate) fn forecast(&self) -> Forecast {
         let episodes = self.faults.episodes();
         let themes = BTreeSet::from_iter(episodes.iter().map(|episode| &episode.theme));
@@ -295,8 +300,9 @@ impl Plan {
         Forecast::new(estimates.collect(), has_shares)
     }
 
-    /// Returns true if some fault targets the leader although the target does not report one.
-    /// Episodes announce no substitute.
+    /// Returns true if the plan must name a node that substitutes for the leader, because some
+    /// fault targets the leader and the target reports none. Episodes choose their substitutes
+    /// during the run, so their plan names none.
     fn needs_substitute_leader(&self, reports_leader: bool) -> bool {
         let possible = self.possible_faults();
         let targets_leader = possible
@@ -320,7 +326,7 @@ impl Plan {
         ))
     }
 
-    // The instruments that a run needs.
+    // The mechanisms that a run must set up to inject faults and to observe the nodes.
 
     /// Returns true if the plan has a clock fault and permits the simulated disk, which is the only
     /// one whose file times follow a node's clock.
@@ -342,11 +348,13 @@ impl Plan {
         capacity.map_or(DEFAULT_CAPACITY, |capacity| capacity.0)
     }
 
-    /// Returns true if the run checks that the voters change only on request.
+    /// Returns true if the run checks that the cluster's voting members change only when the
+    /// harness requests a change.
     pub(crate) fn watches_members(&self) -> bool {
         let is_promised = match &self.cluster.system {
             Some(system) => system.admin.manual_membership,
-            // Reading the bundled node's voters takes requests, so only plans that change them do.
+            // Reading the bundled node's voters costs extra requests, so they are watched only if
+            // the plan has membership faults.
             None => {
                 self.cluster.target == Raft.name()
                     && self
@@ -355,7 +363,8 @@ impl Plan {
                         .contains(&FaultKind::Membership)
             }
         };
-        // A cluster that loses committed entries also loses committed changes.
+        // Unsurvivable faults may destroy committed log entries, including membership changes, so
+        // the voters could then change without a request even in a correct cluster.
         is_promised && !self.injection.unsurvivable && self.cluster.external().is_none()
     }
 

@@ -43,8 +43,8 @@ impl<'a> MachineAdapter<'a> {
         SiteLimits::of(self.plan).check_sandbox(&self.plan.possible_faults())
     }
 
-    /// Adapts the plan to a machine that cannot hold protocol events, because FUSE is unavailable
-    /// for `reason`.
+    /// Adapts the plan to a machine on which FUSE is unavailable for `reason`. Without FUSE, a
+    /// fault cannot block a node at the moment when it reports a protocol event, such as a vote.
     ///
     /// # Errors
     /// If a fault that the user requested waits for a protocol event.
@@ -63,8 +63,9 @@ impl<'a> MachineAdapter<'a> {
         }
     }
 
-    /// Excludes fault classes whose probes, the `missing` rows, have failed. Returns false, and
-    /// changes nothing, if the user requested one of them.
+    /// Excludes the fault classes that this machine lacks, and generates the faults again.
+    /// `missing` has the result of each failed probe of the machine. Returns false, and changes
+    /// nothing, if the user requested one of these classes.
     ///
     /// # Errors
     /// If no valid faults can be generated.
@@ -101,8 +102,9 @@ impl<'a> MachineAdapter<'a> {
         let requests_fuse =
             self.plan.backends.disk == DiskSetting::Backend(DiskBackendPreference::Fuse);
         match class {
-            // These classes define the nemesis.
+            // These are the basic faults, without which a run would test too little.
             FaultClass::Kill | FaultClass::Pause | FaultClass::Partition => true,
+            // The user has requested the simulated disk by name, so its faults must not be dropped.
             _ => class.needs_disk() && requests_fuse,
         }
     }

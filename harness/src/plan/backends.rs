@@ -24,8 +24,8 @@ pub(crate) struct BackendSettings {
     pub(crate) disk_capacity: Option<Capacity>,
     /// The rule for when directory entries become durable on simulated disks.
     pub(crate) directories: Directories,
-    /// The reason why this machine cannot hold a protocol event, once that is known. It is not
-    /// stored.
+    /// The reason why this machine cannot block a node while it reports a protocol event, as some
+    /// faults require. It is set once a probe has failed, and is not stored.
     pub(super) event_obstacle: Option<String>,
 }
 
@@ -54,7 +54,8 @@ pub(crate) enum SandboxSetting {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(untagged, try_from = "String")]
 pub(crate) enum DiskSetting {
-    /// The backend for disk faults. It is used only if the plan has any, or to skew file times.
+    /// The backend for disk faults. It is used only if the plan has disk faults, or has clock
+    /// faults, which must also shift the timestamps of files.
     Backend(DiskBackendPreference),
     /// A real file system for each node.
     Real(FileSystem),

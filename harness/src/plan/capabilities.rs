@@ -11,7 +11,7 @@ use crate::target::system::{Description, UnsupportedOperation};
 pub(crate) struct Capabilities {
     /// Whether workers send operations and record them.
     pub(crate) has_history: bool,
-    /// Whether the target drives itself instead.
+    /// Whether the target's own test programs, in the style of Antithesis, replace the workers.
     pub(crate) has_test_commands: bool,
     /// Whether the names of operations and anomalies have their built-in meaning, so that a
     /// reference model applies and the checks run no program.
@@ -41,7 +41,8 @@ pub(crate) struct Capabilities {
     pub(crate) reports_leader: bool,
     /// Whether the status polls are the only source of the state that admin commands change.
     pub(crate) needs_polls_for_admin: bool,
-    /// Whether the target declares each admin command on its own, and so may have only some.
+    /// Whether the target is described by a `target.toml`, which lists the admin commands one by
+    /// one and so may support only some of a class.
     pub(crate) declares_admin_commands: bool,
     /// Whether the harness must promote a node if the primary fails.
     pub(crate) needs_promotion: bool,
@@ -68,7 +69,8 @@ impl Capabilities {
             has_cas: !lacks_cas,
             has_deletes: system.is_some_and(|system| system.client.deletes),
             needs_steady_rate: is_maelstrom,
-            // Each read moves a Maelstrom node to a newer state of a service.
+            // A read may advance a Maelstrom node's view of a weakly consistent service, such as
+            // `seq-kv`, so an extra read could change what later reads return.
             can_repeat_reads: !is_maelstrom,
             has_client_programs: is_described,
 

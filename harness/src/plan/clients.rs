@@ -42,7 +42,8 @@ pub(crate) struct ClientSettings {
     pub(crate) full_read_timeout: Span,
     /// The settings that the run has yet to derive from its warm-up.
     pub(crate) measure: BTreeSet<Measurable>,
-    /// The rate that a run has derived. If `rate` differs, it is the choice of the user.
+    /// The rate that a run has derived from its warm-up. If `rate` differs from it, the user has
+    /// changed the rate since.
     pub(crate) measured_rate: Option<u32>,
 }
 
@@ -53,6 +54,8 @@ impl ClientSettings {
             return custom::load(definition);
         }
 
+        // The workload is sized for the standard workers. If there are none, the long-timeout
+        // workers are the only ones that write.
         let writers = match self.concurrency {
             0 => self.long_timeout_clients,
             standard => standard,

@@ -1,4 +1,7 @@
 //! The section of a plan that describes the system under test and its nodes.
+//!
+//! Each node has a *role*, such as database or coordinator. A *group* is a set of nodes at which
+//! faults are aimed together, and which may have its own leader.
 
 use super::variation::sizes;
 use crate::config::span::Span;
@@ -17,7 +20,8 @@ use std::time::Duration;
 pub(crate) struct ClusterSettings {
     /// The name of the target.
     pub(crate) target: String,
-    /// The description of an external target, or `None` for a target that is implemented in Rust.
+    /// The contents of the target's `target.toml`, or `None` for a target that is implemented in
+    /// Rust.
     pub(crate) system: Option<Description>,
     /// The target options that the user set.
     pub(crate) options: BTreeMap<String, String>,
@@ -42,7 +46,8 @@ impl ClusterSettings {
         self.system.is_none() && self.target == Raft.name()
     }
 
-    /// Returns the description of the cluster, if it is external.
+    /// Returns the description of the cluster, if it is external: it already runs elsewhere, and
+    /// ordeal does not start its nodes.
     pub(crate) fn external(&self) -> Option<&External> {
         self.system.as_ref()?.external.as_ref()
     }
@@ -112,7 +117,8 @@ impl ClusterSettings {
         (descriptions.len() > 1).then(|| descriptions.join(", "))
     }
 
-    /// Returns the groups of `model` on which a fault can have an effect.
+    /// Returns the groups of `model` on which a fault can have an effect. A group is left out if
+    /// its nodes only run a task that finishes before the first fault.
     pub(super) fn active_groups<'a>(&self, model: &'a ClusterModel) -> Vec<&'a str> {
         let mut groups = model.topology.groups();
         if let Some(system) = &self.system {
@@ -192,7 +198,7 @@ impl ClusterSettings {
     pub(super) fn reporting_nodes(&self, count: u16) -> Vec<Node> {
         let nodes = Node::first(count);
         if self.is_bundled() {
-            // Another build of the node may not report.
+            // A custom node binary may not write protocol events, so none are expected from it.
             let reports = self.node_binary.is_none() && !self.withholds_event_file();
             return if reports { nodes.collect() } else { Vec::new() };
         }

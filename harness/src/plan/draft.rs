@@ -29,11 +29,15 @@ use serde_json::{Map, Value};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
-/// The built-in theme whose rounds are generated during the run.
+/// The built-in theme whose rounds are generated during the run. It steers elections, and each of
+/// its steps depends on the result of the previous election.
 const GENERATED_THEME: &str = "terms";
 
+// Keys that were renamed. Each alias has the old name, which stored plans still use, and the new
+// one.
 pub(super) const LONG_TIMEOUT_CLIENTS: Alias = Alias::new("patient", "long_timeout_clients");
 pub(super) const FULL_READ: Alias = Alias::new("whole_read_timeout", "full_read_timeout");
+/// The keys that a plan file may have, but that error messages must not suggest.
 pub(super) const HIDDEN_KEYS: HiddenKeys = HiddenKeys {
     aliases: &[
         LONG_TIMEOUT_CLIENTS,
@@ -191,27 +195,37 @@ pub(crate) struct Draft {
     #[serde(rename = "disk_used")]
     #[arg(skip)]
     pub(crate) _disk_used: Option<String>,
+    /// The fault classes that were left out when the faults were generated, each with the reason.
     #[arg(skip)]
     #[serde(rename(serialize = "left_out"))]
     pub(crate) excluded_faults: Option<ExcludedFaults>,
+    /// Whether the release that generated the schedule added admin commands between its faults.
     #[arg(skip)]
     #[serde(rename(serialize = "orders_between"))]
     pub(crate) admin_commands: Option<bool>,
+    /// The timeout of requests that read all data, such as the final reads.
     #[arg(skip)]
     #[serde(rename(serialize = "whole_read_timeout"))]
     pub(crate) full_read_timeout: Option<Span>,
+    /// The client settings that the run should derive from the speed of its warm-up.
     #[arg(skip)]
     pub(crate) measure: Option<BTreeSet<Measurable>>,
+    /// The request rate that an earlier run derived from its warm-up.
     #[arg(skip)]
     pub(crate) measured_rate: Option<u32>,
+    /// The rule for when workers stop writing a key and create a new one.
     #[arg(skip)]
     pub(crate) key_lifetimes: Option<KeyLifetimes>,
+    /// Whether a fault that takes out the leader lasts until there is a new one.
     #[arg(skip)]
     pub(crate) await_elections: Option<bool>,
+    /// Whether a fault after a fault-free interval waits until the cluster has recovered.
     #[arg(skip)]
     pub(crate) await_recovery: Option<bool>,
+    /// Whether each replica is made the leader and read from, before the final reads.
     #[arg(skip)]
     pub(crate) rotate_leaders: Option<bool>,
+    /// Whether all nodes are killed and restarted before the final reads.
     #[arg(skip)]
     pub(crate) final_restart: Option<bool>,
     /// An explicit fault schedule. If absent, one is generated.
@@ -221,32 +235,43 @@ pub(crate) struct Draft {
     #[serde(skip_serializing)]
     #[arg(skip)]
     pub(crate) scenario: Option<ScenarioDraft>,
-    /// Episodes that replace the schedule.
+    /// Episodes that replace the schedule. Each plays several rounds of one theme.
     #[arg(skip)]
     pub(crate) episode: Option<Vec<Episode>>,
-    /// Themes that `nemesis` may name, and that `mixed` includes.
+    /// The user's own themes, which are dangerous situations for episodes to repeat. `nemesis` may
+    /// name them, and `mixed` includes them.
     #[arg(skip)]
     pub(crate) theme: Option<Vec<Theme>>,
+    /// Whether the episodes repeat until `time` is up. Otherwise `time` is only a limit.
     #[arg(skip)]
     pub(crate) fills_time: Option<bool>,
+    /// Whether the run can pass only if the data nodes have changed their leader.
     #[arg(skip)]
     pub(crate) must_fail_over: Option<bool>,
+    /// The partitions under which the target promises to keep serving.
     #[arg(skip)]
     pub(crate) availability: Option<Demand>,
+    /// The themes that got no episode, each with the reason.
     #[arg(skip)]
     pub(crate) omitted_themes: Option<BTreeMap<String, String>>,
+    /// The workloads and weights of the `mixed` workload.
     #[arg(skip)]
     pub(crate) mix: Option<Mix>,
+    /// The user's own workload.
     #[arg(skip)]
     pub(crate) custom: Option<Definition>,
     #[arg(skip)]
     pub(crate) maelstrom: Option<maelstrom::Settings>,
+    /// The consistency levels and the permitted losses that the run is checked for.
     #[arg(skip)]
     pub(crate) guarantees: Option<Guarantees>,
+    /// Values for the options that the target declares.
     #[arg(skip)]
     pub(crate) options: Option<BTreeMap<String, String>>,
+    /// The contents of the target's `target.toml`, if it has one.
     #[arg(skip)]
     pub(crate) system: Option<Description>,
+    /// The names, old or new, under which the user wrote the renamed keys, for error messages.
     #[arg(skip)]
     #[serde(skip)]
     pub(crate) spellings: Spellings,
@@ -263,7 +288,9 @@ impl Draft {
     /// Returns this draft with its unset fields taken from `other`.
     #[must_use]
     pub(crate) fn or(mut self, mut other: Draft) -> Draft {
-        // A stored plan recorded its guarantees for one system and workload.
+        // The guarantees in a stored plan hold only for the target, the options and the workload of
+        // its run. If this draft changes one of those, they must be determined again. Only a stored
+        // plan is expected to have a `format`.
         let is_changed = self.target.is_some() || self.options.is_some() || self.workload.is_some();
         let is_stored = other.format.is_some();
         let has_outdated_guarantees = is_changed && is_stored && other.guarantees.is_some();
@@ -280,8 +307,9 @@ impl Draft {
             }
         }
 
-        // The merge goes through JSON, which would lose the line numbers of steps and the spellings
-        // of keys, so those are carried over separately.
+        // Merging two JSON objects overrides every field without listing the fields here. JSON
+        // would lose the line numbers of steps and the spellings of keys, so those are carried over
+        // separately.
         let scenario = self.scenario.take().or(other.scenario.take());
         let system = self.system.take().or(other.system.take());
         let mut overrides = self.to_json();
@@ -289,7 +317,8 @@ impl Draft {
 
         let mut spellings = Spellings::default();
         for alias in HIDDEN_KEYS.aliases {
-            // The serialized table has the old names.
+            // Each renamed key keeps the spelling of the draft that supplies its value. A draft is
+            // serialized with the old names, so the lookup uses those.
             let is_overridden = overrides.contains_key(alias.old);
             let source = if is_overridden { &self } else { &other };
             spellings.insert(source.spellings.name(*alias));
@@ -340,8 +369,9 @@ impl Draft {
         self.spellings.insert(LONG_TIMEOUT_CLIENTS.old);
     }
 
-    /// Gives generated rounds about half of the run, unless these flags or the plan `file` choose
-    /// the faults. The other themes find little more when a search repeats them.
+    /// Gives the [`GENERATED_THEME`] about half of the run, unless these flags or the plan `file`
+    /// choose the faults or redefine that theme. A campaign that searches many seeds uses this,
+    /// because the other themes find little more when they are repeated.
     pub(crate) fn favor_generated_rounds(&mut self, file: &Draft) {
         let own = self.theme.as_ref().or(file.theme.as_ref());
         let mut themes = own.cloned().unwrap_or_default();
@@ -377,12 +407,15 @@ impl Draft {
             return self.episode.as_ref().is_some_and(|list| !list.is_empty());
         }
 
-        // Without fault commands, an external cluster gets only its own faults by default.
+        // A default run has episodes, unless its cluster is external and has no commands to kill,
+        // pause or partition nodes. Such a cluster gets only the faults that its target declares.
         let mut external = self.system.iter().flat_map(|system| &system.external);
         if self.has_default_faults() && external.all(External::has_commands) {
             return true;
         }
 
+        // Otherwise the nemesis must name a theme. If a declared fault has the same name as a
+        // theme, the name means the fault.
         let own = self.theme.iter().flatten().map(|theme| theme.name.as_str());
         let themes = Vec::from_iter(own.chain(THEMES.iter().map(|(name, _)| *name)));
         let is_theme = |name| themes.contains(&name) && !declared_names(model).contains(&name);
@@ -433,14 +466,16 @@ impl Draft {
         self.format.is_some() && self.workload.is_some()
     }
 
-    /// Returns the warm-up. By default, a crash of the first start does not wait for one.
+    /// Returns the length of the warm-up. With `--crash-first-start` it defaults to 0, because the
+    /// crash must come while the installation is still new.
     pub(super) fn warm_up(&self) -> Span {
         let crashes_first_start = self.crash_first_start == Some(true);
         let default_s = if crashes_first_start { 0 } else { 1 };
         self.warm_up.unwrap_or(Span::from_secs(default_s))
     }
 
-    /// Returns the settings of the clients' pace for which the draft has no value.
+    /// Returns the client settings (timeouts, rate and number of workers) for which the draft has
+    /// no value, and which a run may therefore derive from its warm-up.
     pub(super) fn unset_pace(&self) -> BTreeSet<Measurable> {
         let any_count = self
             .concurrency
@@ -487,6 +522,7 @@ fn count(text: &str) -> Result<u32, String> {
         return Ok(count);
     }
 
+    // Jepsen's `2n` means two per node. The example in the error assumes its usual five nodes.
     if let Some(Ok(per_node)) = text.strip_suffix('n').map(str::parse::<u16>) {
         let total = 5 * u32::from(per_node);
         Err(format!(

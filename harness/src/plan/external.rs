@@ -1,4 +1,5 @@
-//! The faults that a run causes in an external cluster, by running the user's commands.
+//! The faults that a run causes in an external cluster. ordeal does not start the nodes of such a
+//! cluster, so it injects faults by running commands that the user has configured.
 
 use super::Plan;
 use crate::config::span::Span;
@@ -27,6 +28,8 @@ impl<'a> ExternalFaults<'a> {
             _ => None,
         }));
 
+        // The steps before the final reads need commands too: restarting all nodes kills them, and
+        // a change of the leader may isolate it.
         if plan.phases.closing.final_restart {
             classes.insert(FaultClass::Kill);
         }
@@ -40,7 +43,8 @@ impl<'a> ExternalFaults<'a> {
         })
     }
 
-    /// Describes which of the faults end automatically if this process is killed.
+    /// Describes which of the faults end automatically if this process is killed. Such a fault must
+    /// be renewed while the run lasts, and expires some time after its last renewal.
     pub(crate) fn describe_expiry(&self) -> Option<String> {
         let mut expiring = Vec::new();
         let mut lasting = Vec::new();

@@ -1,4 +1,7 @@
 //! Decides whether a target and the requested backends support a fault.
+//!
+//! An *obstacle* is a message that says why a fault cannot be injected. A *group* is a set of nodes
+//! at which faults are aimed together, and the *site* is the place in which the cluster runs.
 
 use super::Plan;
 use super::backends::DiskSetting;
@@ -86,6 +89,8 @@ impl<'a> FaultSupport<'a> {
         last_reason
     }
 
+    /// Returns an obstacle if `fault` needs an admin command that the target lacks in `group`, or
+    /// replaces several members in one change although the target can only change one at a time.
     fn admin_obstacle(&self, fault: &FaultSpec, group: &str) -> Option<String> {
         let kind = fault.admin_kind()?;
         if !self.model.admin.contains(&kind) || group != self.model.topology.admin_group() {
@@ -107,6 +112,8 @@ impl<'a> FaultSupport<'a> {
         None
     }
 
+    /// Returns an obstacle if `fault` needs the user-space network switch or the simulated disk,
+    /// and the plan requests another backend.
     fn backend_obstacle(&self, fault: &FaultSpec) -> Option<String> {
         let backends = &self.plan.backends;
         let needs_switch = fault.admin_kind().is_none() && fault.needs_switch();

@@ -1,7 +1,13 @@
-//! The faults of a plan: a schedule, a scenario, episodes or a session.
+//! The faults of a plan, in one of four forms.
 //!
-//! Only the code that executes, edits or describes the faults matches on [`Faults`]. Every other
-//! stage depends on two properties, their [`FaultSource`] and their [`Pacing`]:
+//! - A *schedule* lists faults with their times.
+//! - *Episodes* repeat dangerous situations. Each situation is a *theme*, one attempt at it is a
+//!   *round*, and an episode is several rounds of one theme.
+//! - A *scenario* is a script of *steps*, such as "inject a fault" or "wait for a new leader".
+//! - A *session* takes such steps from the user at a prompt.
+//!
+//! Most code does not match on [`Faults`]. It asks only who chooses the faults ([`FaultSource`])
+//! and what decides when the next one starts ([`Pacing`]):
 //!
 //! | faults | source | pacing |
 //! |---|---|---|
@@ -53,14 +59,19 @@ impl Faults {
         }
     }
 
-    /// Returns true if the plan's `time` is the expected length of the main phase. Otherwise it is
-    /// only a limit.
+    /// Returns true if faults continue until the plan's `time` is up, as in a schedule and in
+    /// episodes that repeat. Otherwise the main phase ends with its last step, and `time` is only a
+    /// limit.
     pub(crate) fn fills_time(&self) -> bool {
         self.pacing() == Pacing::Clock || self.as_episodes().is_some_and(Episodes::fills_time)
     }
 
-    /// Returns true if ordeal chooses the classes of the faults, whichever nemesis the user named.
-    /// The plan then prepares for more faults than may ever be injected.
+    /// Returns true if the plan's fault classes (kill, pause, partition and so on) follow from what
+    /// the target supports, and not from a list that the user gave.
+    ///
+    /// This holds for episodes, whose themes pick among alternative faults, and for a session,
+    /// which must be ready for any fault that the user may enter. Such a plan prepares for more
+    /// faults than may ever be injected.
     pub(crate) fn has_automatic_classes(&self) -> bool {
         self.pacing() == Pacing::Rounds || self.source() == FaultSource::Prompt
     }
@@ -99,13 +110,15 @@ impl Faults {
         }
     }
 
-    /// Returns the steps that belong to no episode.
+    /// Returns the steps of a scenario. The other forms of faults have none.
     pub(crate) fn steps(&self) -> &[Step] {
         self.as_scenario()
             .map_or(&[], |scenario| &scenario.script.steps)
     }
 
-    /// Returns the time for which a scenario's timed waits may keep a fault active, or else zero.
+    /// Returns the sum of a scenario's waits for a fixed time, or zero for other forms of faults.
+    /// Callers use it to estimate how long a fault may stay active, because a wait for a condition
+    /// has no known length.
     pub(crate) fn timed_waits(&self) -> Duration {
         self.as_scenario()
             .map_or(Duration::ZERO, |scenario| scenario.script.shortest())
@@ -125,7 +138,8 @@ impl Faults {
         }
     }
 
-    /// Returns a copy of the plan keys that belong to episodes. For other faults, none is set.
+    /// Returns a copy of the episodes and their settings, which are keys of `plan.toml`. For other
+    /// forms of faults, the list is empty and no key is set.
     pub(super) fn episode_keys(&self) -> Episodes {
         self.as_episodes().cloned().unwrap_or_default()
     }
@@ -143,7 +157,8 @@ impl Faults {
             .sum()
     }
 
-    /// Returns all steps, including those of episodes, in the order in which events number them.
+    /// Returns the steps of the scenario or of all episodes. The run's step events identify a step
+    /// by its position in this order.
     pub(crate) fn all_steps(&self) -> impl Iterator<Item = &Step> {
         let of_episodes = self.episodes().iter().flat_map(Episode::steps);
         self.steps().iter().chain(of_episodes)
@@ -155,13 +170,15 @@ impl Faults {
         omitted.cloned().unwrap_or_default()
     }
 
-    /// Returns the faults under which an outage is a violation, if there are any.
+    /// Returns the kinds of partitions under which the target promises to keep serving, so that an
+    /// outage is a violation. Only episodes check this promise.
     pub(crate) fn availability(&self) -> Option<Demand> {
         self.as_episodes()?.availability
     }
 
-    /// Returns true if coverage requires a failover of the data nodes, whichever faults were
-    /// injected. Only the complete episodes of a default run do.
+    /// Returns true if the run can pass only if the nodes that hold the data have changed their
+    /// leader. Only a default run with all of its episodes has this requirement; a plan that was
+    /// cut down to some of them does not.
     pub(crate) fn requires_data_failover(&self) -> bool {
         self.as_episodes()
             .is_some_and(|episodes| episodes.must_fail_over == Some(true))

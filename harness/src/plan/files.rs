@@ -21,6 +21,8 @@ const PLAN_BYTES_MAX: u64 = 16 << 20;
 /// If the file is unreadable or is not a plan.
 pub(crate) fn read(path: &Path) -> Result<Draft, PlanError> {
     let directory = path.parent().unwrap_or(path);
+    // A directory with a `target.toml` but without the requested plan is probably a target that the
+    // user has passed in place of a plan.
     if !path.exists() && directory.join("target.toml").is_file() {
         return Err(PlanError::Invalid(format!(
             "{0} is a target directory, not a plan; use `ordeal run --target {0}`",

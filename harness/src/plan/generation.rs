@@ -1,9 +1,10 @@
-//! Generates the faults of a plan from its seed: episodes if its nemesis selects themes, and a
-//! schedule otherwise.
+//! Generates the faults of a plan from its seed. If the nemesis selects themes, which are dangerous
+//! situations to repeat, the result is episodes of those themes. Otherwise it is a schedule of
+//! faults at fixed times.
 //!
-//! A nemesis that draws from many fault classes (`mixed`, `swarm`, `flip-flop`) skips those that
-//! the machine or the target does not support, and the plan records each with the reason. An
-//! unsupported class that the user requested by name is an error.
+//! A *combined* nemesis (`mixed`, `swarm`, `flip-flop`) chooses among many fault classes. It skips
+//! those that the machine or the target does not support, and the plan records each with the
+//! reason. An unsupported class that the user requested by name is an error.
 
 mod episodes;
 mod schedule;
@@ -57,7 +58,8 @@ impl<'a> FaultGenerator<'a> {
         self.plan.injection.excluded_faults = excluded;
         self.replace_faults(episode_keys)?;
 
-        // An unsupported class remains only if the user named its nemesis.
+        // A combined nemesis has skipped the unsupported classes. If the schedule still has one,
+        // the user has requested it by name, which is an error.
         let faults = self.plan.faults.scheduled().iter();
         let mut classes = faults.map(|planned| planned.fault.class());
         match classes.find_map(|class| unsupported.get(&class.released()?)) {
@@ -69,7 +71,8 @@ impl<'a> FaultGenerator<'a> {
         }
     }
 
-    /// Generates the faults again after the plan's settings have changed. The user's steps stay.
+    /// Generates the faults again after the plan's settings have changed. A scenario or a session
+    /// is left as it is, because the user wrote its steps.
     pub(super) fn regenerate(mut self) -> Result<(), PlanError> {
         if self.plan.faults.source() != FaultSource::Nemesis {
             return Ok(());
@@ -125,7 +128,8 @@ impl<'a> FaultGenerator<'a> {
             _ => FaultClass::Admin,
         };
         let supported = self.target.orders(&self.plan.cluster.node_flags);
-        // A description can declare some of a class's operations, and only those are generated.
+        // A `target.toml` may declare only some of the admin commands. The class then stays, and
+        // only the declared commands are generated.
         let keeps_admin_class = self.plan.capabilities().declares_admin_commands
             && supported
                 .iter()
@@ -150,7 +154,8 @@ impl<'a> FaultGenerator<'a> {
         if self.plan.cluster.uses_protocol_2() {
             format!("target {target} does not support the admin command `{kind}`")
         } else {
-            // This wording must not change; see `uses_protocol_2`.
+            // Campaigns identify a run by a hash of its stored plan, which includes this reason.
+            // Targets that earlier releases could run must therefore keep the old wording.
             format!("target {target} takes no orders of the kind `{kind}`")
         }
     }

@@ -213,6 +213,8 @@ impl Header<'_> {
             return format!("the steps (time limit {time})");
         }
 
+        // The length of episodes depends on the system, so the header shows a range from half to
+        // one and a half times the estimate. The minimum of 2 s keeps that range above zero.
         let estimate = self.plan.cluster.estimate(episodes) * extension_factor(episodes);
         let seconds = estimate.as_secs().max(2);
         let shortest = seconds / 2;

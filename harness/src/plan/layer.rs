@@ -1,5 +1,8 @@
-//! Applies flags on top of a plan file. The file's faults or steps are never regenerated: a flag
-//! that conflicts with them is an error.
+//! Applies command-line flags on top of a plan file.
+//!
+//! A flag normally overrides the file's setting. If the file lists its own faults, episodes or
+//! scenario steps, however, those are never replaced, and a flag that conflicts with them is an
+//! error.
 
 use super::Plan;
 use super::draft::Draft;
@@ -29,27 +32,20 @@ pub(crate) fn validate_with_flags(
     targets: &Targets,
     fresh_seed: impl FnOnce() -> u64,
 ) -> Result<Validated, PlanError> {
-    // With `--time`, episodes repeat until that time is up.
-    if flags.time.is_some() && (file.episode.is_some() || file.fills_time.is_some()) {
+    // A file may store that its episodes are played once, with `time` as a mere limit. `--time`
+    // overrides that, and makes them repeat until the time is up, which is what `fills_time` means.
+    let has_episode_settings = file.episode.is_some() || file.fills_time.is_some();
+    if flags.time.is_some() && has_episode_settings {
         flags.fills_time = Some(true);
     }
     if flags.node_binary.is_some() || flags.node_flags.is_some() {
-        // The file's promise of availability holds only for its own binary and flags.
+        // The file records under which faults its nodes promise to keep serving. Another binary or
+        // other node flags may not keep that promise, so the run must not check it.
         file.availability = None;
     }
 
     let Some(file_faults) = FileFaults::of(&file) else {
-        if flags.nemesis.is_some() {
-            // `--nemesis` does not conflict with an empty schedule, and replaces it.
-            file.fault = None;
-            file.episode = None;
-        }
-        let draft = flags.or(file);
-        let needs_faults = !draft.lists_faults();
-        let plan = validate(draft, targets, fresh_seed)?;
-        // The recipe of a defect may have added a scenario.
-        let is_generated = needs_faults && plan.faults.source() == FaultSource::Nemesis;
-        return Ok(Validated { plan, is_generated });
+        return validate_without_file_faults(flags, file, targets, fresh_seed);
     };
 
     file_faults.check_nemesis(&flags, &file)?;
@@ -59,7 +55,7 @@ pub(crate) fn validate_with_flags(
             plan,
             is_generated: false,
         }),
-        // No change to the file would allow such a time.
+        // This time is outside the range of every plan, so the file's faults are not the cause.
         Err(error @ PlanError::OutOfRange { key: "time", .. }) => Err(error),
         Err(error) => {
             let conflict = file_faults.find_conflicting_flag(&flags, file, targets);
@@ -68,17 +64,41 @@ pub(crate) fn validate_with_flags(
     }
 }
 
+/// Validates a `file` that lists no faults, so that none of the `flags` can conflict with it.
+fn validate_without_file_faults(
+    flags: Draft,
+    mut file: Draft,
+    targets: &Targets,
+    fresh_seed: impl FnOnce() -> u64,
+) -> Result<Validated, PlanError> {
+    if flags.nemesis.is_some() {
+        // An empty list, such as `fault = []`, requests a run without faults. `--nemesis` overrides
+        // that request, so the list is removed and faults are generated.
+        file.fault = None;
+        file.episode = None;
+    }
+    let draft = flags.or(file);
+    let needs_faults = !draft.lists_faults();
+    let plan = validate(draft, targets, fresh_seed)?;
+
+    // For `--defect`, validation may supply a built-in scenario that exposes the defect. Its steps
+    // are fixed, so they do not count as generated.
+    let is_generated = needs_faults && plan.faults.source() == FaultSource::Nemesis;
+    Ok(Validated { plan, is_generated })
+}
+
 /// The explicit faults of a plan file, with which a flag may conflict.
 struct FileFaults {
     /// The reason why a flag cannot select other faults.
     reason: String,
     /// The change to the file that would resolve a conflict.
     remedy: &'static str,
-    /// Whether the faults are consistent with `--nemesis none`.
+    /// Whether `--nemesis none` is accepted. It is for a scenario, whose steps need no nemesis.
     allows_no_nemesis: bool,
 }
 
 impl FileFaults {
+    /// Describes the faults that `file` lists, or returns `None` if it lists none.
     fn of(file: &Draft) -> Option<Self> {
         if file.scenario.is_some() {
             return Some(FileFaults {
@@ -136,12 +156,14 @@ impl FileFaults {
         )
     }
 
+    /// Rejects a `--nemesis` that requests other faults than those in the file.
     fn check_nemesis(&self, flags: &Draft, file: &Draft) -> Result<(), PlanError> {
         let none = Nemesis::None.name();
         match &flags.nemesis {
             None => Ok(()),
             Some(requested) if self.allows_no_nemesis && requested == none => Ok(()),
-            // `--nemesis none` must not inject faults, even if the file's nemesis is also `none`.
+            // Repeating the file's own nemesis changes nothing. The exception is `none`: a file may
+            // list faults under that name, but the flag requests a run without any.
             Some(requested) if file.nemesis.as_ref() == Some(requested) && requested != none => {
                 Ok(())
             }
@@ -167,6 +189,7 @@ impl FileFaults {
         };
         let without_both = without_both.or(file);
         let any_seed = || 0;
+        // If the plan is invalid even without the two flags, neither is to blame.
         validate(without_both.clone(), targets, any_seed).ok()?;
 
         let conflict = |flag: String, draft: Draft| {

@@ -1,4 +1,4 @@
-//! The nemesis of a plan: one name, or a comma-separated list.
+//! The nemesis of a plan, which selects its kinds of faults: one name, or a comma-separated list.
 
 use super::error::{ListProblem, PlanError};
 use super::themes::THEMES;
@@ -9,12 +9,14 @@ use ordeal_nemesis::planner::internal::{declared_names, is_sweep};
 use std::collections::BTreeSet;
 use std::fmt;
 
-/// One or more distinct nemeses. `none` and the combined nemeses occur only alone.
+/// One or more distinct nemeses. `none` and the combined nemeses (`mixed`, `swarm` and `flip-flop`)
+/// occur only alone.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Nemeses {
-    /// The built-in nemeses. If there are only declared ones, this is `none`.
+    /// The names that are variants of [`Nemesis`]. If the list has no such name, this holds `none`.
     members: Vec<Nemesis>,
-    /// The names of the target's own faults, of the sweeps and of themes, and `upgrade`.
+    /// All other names: the target's own faults, themes, `upgrade`, and sweeps such as
+    /// `crash-points`.
     declared: BTreeSet<String>,
 }
 
@@ -91,7 +93,8 @@ impl Nemeses {
         self.members.iter().any(|member| member.is_combined())
     }
 
-    /// Returns true if one of the nemeses is a sweep, such as `crash-points`.
+    /// Returns true if one of the nemeses is a sweep, which tests many cases in quick succession,
+    /// as `crash-points` does.
     pub(crate) fn is_sweep(&self) -> bool {
         self.declared.iter().any(|name| is_sweep(name))
     }

@@ -11,9 +11,14 @@ use std::path::Path;
 /// The cluster size that is assumed for looking up names, if the target gives none.
 const FALLBACK_NODES: u16 = 5;
 
-/// Expands abbreviated names in the nemesis of `flags`. Further names may be declared by the target
-/// that the flags name, or else by that of the file `plan`. If a file cannot be read, an unknown
-/// name is left for validation to report.
+/// Expands abbreviated names in the nemesis of `flags`.
+///
+/// Besides the built-in names, the target may declare its own. It is the one that `flags` name, or
+/// else the one in the file `plan`.
+///
+/// # Errors
+/// If a name is unknown. If a file is unreadable or the plan defines themes, the name may still be
+/// valid, so it is left for validation to check.
 pub(crate) fn complete_nemesis(flags: &mut Draft, plan: Option<&Path>) -> Result<(), UnknownName> {
     let has_file = |list: &str| list.split(',').map(str::trim).any(names::is_path);
     let Some(list) = flags.nemesis.as_mut().filter(|list| !has_file(list)) else {

@@ -16,7 +16,8 @@ pub(super) const DEFAULT_TIMEOUT: Span = Span::from_secs(1);
 const TIMEOUT_MAX: Span = Span::from_secs(10);
 /// The timeout as a multiple of the latency. Readers and short-timeout workers get a quarter of it.
 const LATENCIES_PER_TIMEOUT: u32 = 12;
-/// The factor by which the measured throughput exceeds the derived rate, since bursts double that.
+/// The measured throughput is divided by this factor to get the request rate, because bursts of
+/// requests double that rate.
 const HEADROOM: u32 = 2;
 /// The fewest long-timeout workers, and the fewest readers, that each node keeps.
 const EXTRAS_PER_NODE_MIN: u32 = 3;
@@ -41,7 +42,9 @@ impl<'a> Pace<'a> {
         Pace { plan }
     }
 
-    /// Returns true if the faults set the pace. A rate that the user chose takes precedence.
+    /// Returns true if the rounds of episodes decide how fast the clients send requests. They do so
+    /// unless the user chose a rate, which is any rate but the default, the target's or a measured
+    /// one.
     pub(crate) fn is_set_by_faults(self) -> bool {
         let clients = &self.plan.clients;
         let declared = self
@@ -56,8 +59,9 @@ impl<'a> Pace<'a> {
         self.plan.faults.pacing() == Pacing::Rounds && !is_chosen_by_user
     }
 
-    /// Returns true if the run has yet to derive `setting`. A value that the user has edited in a
-    /// printed plan stays.
+    /// Returns true if the run has yet to derive `setting`. The plan lists such settings, but a
+    /// user may have edited the value in a printed plan. A value other than the default is
+    /// therefore kept.
     pub(crate) fn measures(self, setting: Measurable) -> bool {
         let clients = &self.plan.clients;
         let is_default = match setting {
@@ -77,7 +81,8 @@ impl<'a> Pace<'a> {
         }
     }
 
-    /// Returns the timeout that suits a system with this `latency`, unless it is set.
+    /// Returns the timeout that suits a system with this `latency`, rounded up to 100 ms. It is
+    /// never shorter than the plan's timeout, and equals it if the run does not derive the timeout.
     pub(crate) fn timeout_for(self, latency: Duration) -> Span {
         let needed_ms = Span(latency * LATENCIES_PER_TIMEOUT).as_millis();
         let rounded = Span::from_millis(needed_ms.next_multiple_of(100));
@@ -105,6 +110,7 @@ impl<'a> Pace<'a> {
         new.measured_rate = Some(rate);
 
         if self.measures(Measurable::Clients) {
+            // The extra workers shrink in proportion to the rate, down to a minimum for each node.
             let nodes = u32::from(self.plan.cluster.topology().serving_count());
             let least = EXTRAS_PER_NODE_MIN * nodes;
             let reduced = |count: u32| (count * rate / old.rate).max(least).min(count);

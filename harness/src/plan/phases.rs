@@ -26,7 +26,9 @@ pub(crate) struct PhaseSettings {
     pub(crate) closing: ClosingSteps,
 }
 
-/// The steps that make latent damage visible to the final reads.
+/// The optional steps at the end of a run, after the cluster has recovered. They expose damage that
+/// the final reads would miss: a follower's state is invisible until it leads, and a node may not
+/// read its disk until it restarts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ClosingSteps {
     /// Whether each replica leads in turn, and serves the final reads as the leader.

@@ -62,7 +62,8 @@ impl Scenario {
     /// Returns the time that the steps of a session may take, on a target with this `election`
     /// timeout.
     pub(super) fn longest(&self, election: Duration) -> Duration {
-        // A long session has more injections and heals than the slack allows for.
+        // `SLACK` covers the injections and heals of a typical scenario. A session may have many
+        // more, so each step adds one second.
         let actions = Duration::from_secs(self.script.steps.len() as u64);
         self.script.longest(election) + actions + SLACK
     }
@@ -213,7 +214,8 @@ impl ScenarioDraft {
         })
     }
 
-    /// Returns the steps as they will run, and their origin. A repeated step has its block's line.
+    /// Unrolls the blocks of repeated steps. Returns the steps as they will run, and the line of
+    /// each. A step from such a block has the line of the block.
     fn expand(&self) -> Result<(StepList, Origin), Problem> {
         let mut steps = Vec::new();
         let mut lines = Vec::new();
@@ -236,7 +238,8 @@ impl ScenarioDraft {
     }
 }
 
-/// Returns `script` with its fixed nodes named, if it suits the cluster and the time of `plan`.
+/// Checks that `script` suits the cluster and the time of `plan`, and that a correct cluster
+/// survives it. Returns it with the references to fixed nodes resolved to node names.
 fn fit_to_plan(mut script: StepList, plan: &Plan) -> Result<StepList, Problem> {
     let model = plan.cluster.model();
     script.fix_nodes(&model.topology)?;

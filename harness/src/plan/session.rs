@@ -1,4 +1,7 @@
-//! The plan of a session. It has the defaults of a scenario, and becomes one step by step.
+//! The plan of a session, in which the user enters steps at a prompt.
+//!
+//! A session has the same defaults as a scenario, which is a script of such steps. The entered
+//! steps are saved as a scenario, so that the session can be replayed.
 
 mod journal;
 mod planner;
@@ -24,10 +27,12 @@ const WORKERS_PER_NODE: u32 = 2;
 /// The default number of operations per second and node.
 const RATE_PER_NODE: u32 = 40;
 
-/// The scenario with which the settings are validated.
+/// A trivial scenario that stands in for the steps during validation, so that the session gets the
+/// defaults of a scenario.
 const PLACEHOLDER: &str = "scenario = { name = 'session', summary = '', step = ['heal all'] }";
 
-/// A fault for each instrument that must be in place before the nodes start.
+/// One fault for each injection mechanism that must be set up before the nodes start. They are
+/// never injected, but make the run set up whatever the user's steps may need.
 const EXAMPLES: [&str; 16] = [
     "kill n1",
     "pause n1",
@@ -109,7 +114,8 @@ fn lighten_workload(plan: &mut Plan, requested: &Draft) {
     }
 }
 
-/// Returns the [`EXAMPLES`] that `target` supports, and a fault that needs two spares.
+/// Returns the [`EXAMPLES`] that `target` supports. If the cluster can grow, also returns a fault
+/// that adds two members, so that the run starts two spare nodes.
 fn example_faults(plan: &Plan, target: &dyn Target) -> Vec<FaultSpec> {
     let mut notations = Vec::from(EXAMPLES.map(str::to_owned));
     let nodes = plan.cluster.nodes;

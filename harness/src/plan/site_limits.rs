@@ -61,6 +61,8 @@ impl<'a> SiteLimits<'a> {
                 "an external cluster has no packet faults"
             }
             (ActionSpec::Partition(shape), _) => {
+                // The clients run on this machine, so only links between nodes can be cut. The
+                // grudge lists the links that this shape cuts, and any leader will do for that.
                 let example_leaders = [Node(1)];
                 let grudge = shape.grudge(self.cluster.nodes, &example_leaders)?;
                 let mut ends = grudge.edges().flat_map(|edge| [edge.from, edge.to]);

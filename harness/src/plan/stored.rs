@@ -273,13 +273,14 @@ impl PlanFile {
 
     /// Returns the text whose hash identifies the plan in a campaign.
     pub(crate) fn identity(mut self) -> String {
-        // The campaigns of earlier releases have no keys for waiting and measuring.
+        // Earlier releases hashed plans without the keys for waiting and measuring. Clearing those
+        // keys omits them from the text, so that the hashes of their campaigns still match.
         self.timing.await_elections = false;
         self.timing.await_recovery = false;
         self.measure.clear();
 
-        // The target's files belong to the build, which each shard may have made in a directory of
-        // its own.
+        // A campaign can be split across machines, each of which may have built the target in
+        // another directory. The target's files are therefore not part of the identity.
         self.node_binary = None;
         if let Some(system) = &mut self.system {
             system.embedded_files.clear();

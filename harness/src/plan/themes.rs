@@ -1,4 +1,5 @@
-//! The built-in themes, and the validation of the user's own.
+//! The built-in themes, and the validation of the user's own. A theme describes a dangerous
+//! situation, such as repeated changes of the leader, that a run repeats for several rounds.
 
 use super::embedded::embedded;
 use super::error::PlanError;
@@ -30,7 +31,8 @@ pub(crate) const THEMES: &[(&str, &str)] = embedded![
     "stale-messages",
     "unfinished-changes",
     "held-steps",
-    // In a search, it is so long that a time limit would cut off any later themes.
+    // A campaign with a time budget extends this theme so much that a time limit would cut off the
+    // themes after it. Only `damaged-log`, which must come last, follows it.
     "terms",
     "damaged-log",
 ];
@@ -41,12 +43,15 @@ pub(crate) fn built_in_themes() -> Vec<Theme> {
     THEMES.iter().map(parse).collect()
 }
 
-/// Returns the user's `own` themes, and then the built-in ones. A theme that replaces a built-in
-/// one takes its place, because it may rely on the elections that earlier ones have measured.
+/// Returns the user's `own` themes, and then the built-in ones.
+///
+/// A theme with the name of a built-in one replaces it at the same position, because its steps may
+/// rely on the election times that the earlier themes have measured.
 pub(super) fn with_built_in_themes(own: &[Theme]) -> Vec<Theme> {
     let mut built_in = built_in_themes();
     built_in.retain(|theme| own.iter().all(|other| other.name != theme.name));
     let mut all = [own, &built_in].concat();
+    // A new theme has no position, and `None` sorts before all positions.
     all.sort_by_key(|theme| THEMES.iter().position(|(name, _)| *name == theme.name));
     all
 }

@@ -137,16 +137,20 @@ impl PlanBuilder<'_> {
         !self.draft.lists_faults() && self.node_binary.is_none()
     }
 
-    /// Returns the keys of episodes as they are written.
+    /// Collects the draft's episodes and their settings. The episodes are validated later, by
+    /// [`Self::add_faults`].
     fn episode_keys(&self) -> Result<Episodes, PlanError> {
         let draft = self.draft;
-        // A stored plan no longer needs its themes, which an earlier release checked less strictly.
+        // Themes are checked only if episodes will be generated from them. A stored plan already
+        // lists its episodes, and its themes may have passed the laxer checks of an earlier
+        // release.
         if draft.episode.is_none() {
             for theme in draft.theme.iter().flatten() {
                 themes::check(theme, &self.model)?;
             }
         }
 
+        // If the user sets a time, newly generated episodes repeat until it is up.
         let fills_time_by_default = draft.time.is_some() && draft.episode.is_none();
         Ok(Episodes {
             fills_time: Some(draft.fills_time.unwrap_or(fills_time_by_default)),
@@ -223,7 +227,8 @@ impl PlanBuilder<'_> {
         let draft = self.draft;
         let network = draft.network.as_deref().map(BackendPreference::from_str);
         let disk = draft.disk.as_deref().map(str::parse);
-        // Only a target that syncs its directories survives the strict rule.
+        // Under the strict rule, a power loss drops new files whose directory was not synced. Only
+        // a target that claims to sync its directories (`distrusts_disks`) can survive that.
         let default_directories = if self.varies_settings() && self.target.distrusts_disks() {
             Directories::Strict
         } else {
@@ -269,6 +274,8 @@ impl PlanBuilder<'_> {
         if self.draft.pacing(&self.model) == Pacing::Rounds {
             return EPISODES_TIME_LIMIT;
         }
+        // A schedule lasts 30 s, plus 20 s for each further group of nodes, since groups take
+        // turns.
         let further_groups = self.model.topology.groups().len() as u64 - 1;
         Span::from_secs(30 + 20 * further_groups)
     }

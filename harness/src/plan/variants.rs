@@ -1,4 +1,7 @@
 //! Derives plans with fewer or other faults from a plan, to replay or shrink a run.
+//!
+//! Many variants edit the plan's episodes. An episode is a list of rounds, and each round is a few
+//! steps that attempt one dangerous situation.
 
 use super::Plan;
 use super::backends::DiskSetting;
@@ -64,7 +67,7 @@ impl<'a> Variants<'a> {
         };
 
         let mut plan = self.with_episode_keys(alone).ok()?;
-        // The crash of the first start is the first episode.
+        // `--crash-first-start` adds the first episode, so the setting stays only with that one.
         if number != 1 {
             plan.phases.crash_first_start = false;
         }
@@ -109,8 +112,11 @@ impl<'a> Variants<'a> {
         self.with_episodes(list)
     }
 
-    /// Returns the plan in which each generated round that was `played` lists its steps, and to
-    /// which a replay adds no rounds. Returns `None` if that is the original.
+    /// Returns a plan that replays the steps that were generated during the run.
+    ///
+    /// Some rounds get their steps only while they are `played`, and some episodes add rounds as
+    /// they go. In the result, those rounds list their steps and no episode grows. Returns `None`
+    /// if the result would equal the original.
     pub(crate) fn with_generated_steps(self, played: &[EpisodeRecord]) -> Option<Plan> {
         let faults = &self.original.faults;
         let mut list = faults.episodes().to_vec();

@@ -234,7 +234,8 @@ impl<'a> PlannedWorkers<'a> {
     pub(crate) fn iter(self) -> impl Iterator<Item = Worker> + use<> {
         let nodes = usize::from(self.cluster.topology().serving_count());
         let capabilities = Capabilities::of(self.cluster, self.clients);
-        // Only built-in operations can be rewritten.
+        // Without compare-and-set, each `cas` is rewritten to a write. The operations of a custom
+        // workload have no known meaning, so they are left as they are.
         let has_cas = capabilities.has_cas || !capabilities.has_built_in_operations;
         let has_large_values = self.faults.source() == FaultSource::Nemesis;
 
@@ -260,6 +261,8 @@ impl<'a> PlannedWorkers<'a> {
         let short = timeout / SHORT_TIMEOUT_DIVISOR;
         let long = timeout * LONG_TIMEOUT_FACTOR;
 
+        // The standard workers come in this order: plain ones, bursty ones, and those with the
+        // short timeout.
         let special = self.special_roles();
         let first_short = counts.standard - special.short_timeout;
         let first_bursty = first_short - special.bursty;
@@ -275,9 +278,11 @@ impl<'a> PlannedWorkers<'a> {
         workers.into_iter()
     }
 
-    /// Returns the number of concurrent logical processes: the workers, plus one harness process
-    /// per node. A process that is retired is succeeded by the one whose ID is higher by this
-    /// number.
+    /// Returns the step by which a client's process ID increases.
+    ///
+    /// After an indeterminate operation, a client continues as a new logical process. Its new ID is
+    /// the old one plus this number, which counts all concurrent processes (the workers, and one
+    /// harness process per node), so that no two clients ever get the same ID.
     pub(crate) fn process_stride(self) -> u64 {
         u64::from(self.clients.worker_count()) + u64::from(self.cluster.nodes)
     }
@@ -300,6 +305,7 @@ impl<'a> PlannedWorkers<'a> {
         }
     }
 
+    /// Returns how many standard workers are bursty, and how many have the short timeout.
     fn special_roles(self) -> SpecialRoles {
         let counts = WorkerCounts::of(self.clients);
         if counts.long_timeout == 0 {
@@ -308,7 +314,8 @@ impl<'a> PlannedWorkers<'a> {
                 short_timeout: 0,
             };
         }
-        // A round's fault is over before a worker with the full timeout gives up on the old leader.
+        // In episodes, a fault is healed before a worker with the full timeout gives up on the old
+        // leader. Half of the workers therefore get the short timeout.
         if self.faults.pacing() == Pacing::Rounds {
             return SpecialRoles {
                 bursty: 0,

@@ -1,4 +1,5 @@
-//! The episodes of a plan, with their settings.
+//! The episodes of a plan, with their settings. An episode plays several rounds of one theme, which
+//! is a dangerous situation such as repeated changes of the leader.
 
 use crate::config::names;
 use crate::plan::error::PlanError;
@@ -15,8 +16,8 @@ pub(crate) struct Episodes {
     /// generation, and is not stored.
     #[serde(skip)]
     pub(in crate::plan) is_limited: bool,
-    /// Whether the episodes are those of a default run, and so must include a failover of the data
-    /// nodes. A part of them need not.
+    /// Whether the run can pass only if the data nodes have changed their leader. It is set for the
+    /// episodes of a default run, and cleared in a plan that keeps only some of them.
     pub(in crate::plan) must_fail_over: Option<bool>,
     /// The faults under which the target promises service, if it promises any.
     pub(crate) availability: Option<Demand>,
@@ -45,8 +46,7 @@ impl Episodes {
         defined.chain(played).collect()
     }
 
-    /// Validates the episodes after they were read, packed or edited, and derives their possible
-    /// faults.
+    /// Validates the episodes after they were read, generated or edited, and fills in `possible`.
     ///
     /// # Errors
     /// If a step is invalid in `model`, or if a correct cluster might not survive the faults and

@@ -1,4 +1,7 @@
-//! The faults of a session, which are not known in advance.
+//! The faults of a session, in which the user enters steps at a prompt.
+//!
+//! The faults are not known in advance, but mechanisms such as the simulated disk must be set up
+//! before the nodes start. The plan therefore lists example faults, for which the run sets them up.
 
 use crate::plan::injection::ExcludedFaults;
 use crate::plan::site_limits::SiteLimits;
@@ -7,7 +10,7 @@ use ordeal_nemesis::internal::{FaultPlan, FaultSpec, ScheduledFault};
 /// The faults of a session in progress. Once it has ended, its plan has a scenario instead.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Session {
-    /// Faults that together need every instrument that the target supports.
+    /// Faults that together need every injection mechanism that the target supports.
     pub(in crate::plan) examples: Vec<FaultSpec>,
 }
 

@@ -1,4 +1,8 @@
 //! Selects the themes of a plan, and packs them into episodes for its target.
+//!
+//! A *theme* describes a dangerous situation, with alternatives for different systems. *Packing*
+//! turns each theme into an *episode*: rounds of concrete steps that the target supports and that
+//! fit the time.
 
 use crate::plan::Plan;
 use crate::plan::error::PlanError;
@@ -39,6 +43,7 @@ impl<'a> EpisodePacker<'a> {
             return Ok(self.default_themes(own));
         }
 
+        // A name that is not a built-in nemesis is a fault that `model` declares, or else a theme.
         let model = self.plan.cluster.model();
         let names = nemesis.declared().iter().map(String::as_str);
         let (fault_names, theme_names): (Vec<_>, Vec<_>) =
@@ -64,7 +69,8 @@ impl<'a> EpisodePacker<'a> {
     fn default_themes(&self, own: &[Theme]) -> Vec<Theme> {
         let mut themes = with_built_in_themes(own);
 
-        // Most targets report no events, and their runs have no reason to mention those themes.
+        // Some themes are only for targets that report protocol events. For other targets, they are
+        // dropped here, so that the verdict does not list them as omitted.
         if self.plan.reporting_nodes().is_empty() {
             themes.retain(|theme| !theme.is_for_events());
         }
@@ -88,6 +94,8 @@ impl<'a> EpisodePacker<'a> {
         };
         let mut packed = self.pack(themes, budget, plan.seed);
 
+        // A default run may omit a theme that does not apply, unless no theme is left. A theme that
+        // the user named must not be omitted.
         let needs_every_theme = is_named || packed.episodes.is_empty();
         if needs_every_theme && let Some((theme, reason)) = packed.omitted.first_key_value() {
             let target = &plan.cluster.target;
@@ -100,6 +108,8 @@ impl<'a> EpisodePacker<'a> {
             packed.episodes.insert(0, first_crash());
         }
 
+        // A default run must see the data nodes change their leader, if the target can show that.
+        // Themes that the user named need not cause a failover.
         let shows_failover =
             self.target.tells_leader() && !plan.cluster.data_groups_with_failover().is_empty();
         let must_fail_over = if is_named {
@@ -146,6 +156,8 @@ impl<'a> EpisodePacker<'a> {
             model: &support.model,
             groups: cluster.active_groups(&support.model),
             workloads: self.focusable_workloads(),
+            // The flags and the cluster size of this seed and of the seeds before it. The packer
+            // prefers the combinations that those earlier runs have used least.
             settings: seeds_of_cycle(seed)
                 .map(|seed| settings_of(target, seed))
                 .collect(),

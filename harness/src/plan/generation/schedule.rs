@@ -1,7 +1,8 @@
 //! Generates a fault schedule from the seed, and validates schedules.
 //!
-//! Each group of nodes gets a schedule of its own. Those take turns with each other, and with the
-//! faults that the target declares.
+//! Each group of nodes, such as a database or its coordinators, first gets a schedule of its own.
+//! These are split into *bursts*: overlapping faults and the fault-free interval after them. The
+//! groups and the faults that the target declares then take turns, one burst at a time.
 
 use crate::plan::Plan;
 use crate::plan::error::{ListProblem, PlanError};
@@ -16,10 +17,14 @@ use ordeal_nemesis::planner::internal::{
 use ordeal_nemesis::planner::{Nemesis, PlanSpec, atlas};
 use std::collections::BTreeSet;
 
+/// The distance between the seeds of two groups, so that each group gets different faults.
+const GROUP_SEED_SPACING: u64 = 1_000_000;
+
 /// The duration of the power loss that `--crash-first-start` adds.
 const FIRST_CRASH_MS: u64 = 1000;
 
-/// The most crashes that a sweep injects during the first start.
+/// The most crashes that the `crash-points` nemesis injects while the nodes start for the first
+/// time.
 const FIRST_START_CRASHES: usize = 40;
 
 /// The generator of one plan's schedule.
@@ -71,8 +76,10 @@ impl<'a> ScheduleGenerator<'a> {
         Ok(schedule)
     }
 
-    /// Returns the faults that `--crash-first-start` adds. In a sweep of crash points, the seed
-    /// selects kills or power losses, of one node or of all.
+    /// Returns the faults that `--crash-first-start` adds: normally one power loss of all nodes.
+    ///
+    /// The `crash-points` nemesis instead gets many crashes, each at a point of the first start
+    /// that has not been tested yet. The seed selects kills or power losses, of one node or of all.
     fn first_crashes(&self) -> Vec<ScheduledFault> {
         if !self.plan.phases.crash_first_start {
             return Vec::new();
@@ -84,7 +91,8 @@ impl<'a> ScheduleGenerator<'a> {
             fault: notation.parse().expect("the notation is valid"),
         };
 
-        // With several roles, a node may need others that only the startup brings up in order.
+        // Crashes during the first start need a cluster with one role. With several, a node may
+        // depend on others, which only the normal startup brings up in the right order.
         let has_one_role = self.plan.cluster.topology().roles.len() == 1;
         if !has_one_role || !self.nemesis.declared().contains(CRASH_POINTS) {
             return vec![crash(1, "power-loss all", FIRST_CRASH_MS)];
@@ -97,6 +105,7 @@ impl<'a> ScheduleGenerator<'a> {
             _ => "power-loss n1",
         };
         let notation = format!("{action} at new-point in first-start");
+        // Each crash waits for its crash point, so its scheduled times only determine the order.
         let for_ms = 1;
         let ids = (1..).take(FIRST_START_CRASHES);
         ids.map(|id| crash(id, &notation, for_ms)).collect()
@@ -128,6 +137,7 @@ impl<'a> ScheduleGenerator<'a> {
         );
 
         let mut schedules = self.group_schedules(time_ms)?;
+        // With one role and no declared faults, there is nothing to interleave.
         if model.topology.roles.len() == 1 && declared.is_empty() {
             return Ok(schedules.swap_remove(0).schedule);
         }
@@ -183,8 +193,7 @@ impl<'a> ScheduleGenerator<'a> {
         for (number, group) in numbered_groups {
             let spec = PlanSpec {
                 without: self.omitted_classes(group),
-                // Each group gets different faults.
-                seed: seed.wrapping_add(number * 1_000_000),
+                seed: seed.wrapping_add(number * GROUP_SEED_SPACING),
                 ..self.spec(self.model.topology.size(group), time_ms)
             };
             match self.generate_for_group(&spec) {
@@ -224,8 +233,11 @@ impl<'a> ScheduleGenerator<'a> {
         }
     }
 
-    /// Moves `schedule` to `group`, without the faults that the target does not support there. A
-    /// nemesis that the user named keeps undeclared admin commands, so that they are reported.
+    /// Aims `schedule`, which was generated for a whole cluster, at the nodes of `group`, and drops
+    /// the faults that the target does not support there.
+    ///
+    /// If the user named the nemesis, admin commands that the target does not declare are kept, so
+    /// that validation rejects the plan instead of silently dropping them.
     fn move_to_group(&self, schedule: &FaultPlan, group: &str) -> FaultPlan {
         let model = &self.model;
         let is_admin_group = group == model.topology.admin_group();
@@ -284,8 +296,9 @@ impl<'a> ScheduleGenerator<'a> {
         }
     }
 
-    /// Drops the faults that the site cannot inject. If that would drop a whole class that the user
-    /// requested, its faults stay, so that a later check reports them.
+    /// Drops the faults that the sandbox, the disks or the external cluster cannot inject. If that
+    /// would drop a whole class that the user requested, its faults stay, so that validation
+    /// rejects the plan with a reason.
     fn drop_impossible(&self, faults: &mut Vec<ScheduledFault>) {
         let site = SiteLimits::of(self.plan);
         let is_possible = |planned: &ScheduledFault| site.obstacle(&planned.fault).is_none();

@@ -1,4 +1,5 @@
-//! Turns the lines of a session into steps that a scenario can repeat.
+//! Records the lines that the user enters in a session as the steps of a scenario, which can be
+//! replayed. The time between two lines, a *pause*, is recorded as a wait.
 
 use crate::plan::scenario::STEPS_MAX;
 use crate::time::clock::millis;
@@ -6,13 +7,14 @@ use ordeal_nemesis::internal::{Heal, Step, StepTime};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// The precision of a saved pause. A script's lines follow each other faster, and so have none.
+/// Pauses are rounded down to a multiple of this time. Lines that come from a script follow each
+/// other faster, and so get no pauses.
 const PAUSE_UNIT_MS: u64 = 100;
 /// The longest saved pause, so that the user's idle time does not slow down a test.
 const PAUSE_MAX: Duration = Duration::from_secs(10);
 
 /// The number of steps that are reserved for ending a session, including the pauses before them.
-const CLOSING_STEPS: usize = 10;
+const RESERVED_STEPS: usize = 10;
 
 /// The steps of a session so far.
 #[derive(Debug, Default)]
@@ -30,7 +32,7 @@ impl Journal {
             name: Some(name), ..
         } = &next
         {
-            free_name(&mut steps, name);
+            rename_earlier_fault(&mut steps, name);
         }
 
         let units = millis(pause.min(self.longest_pause())) / PAUSE_UNIT_MS;
@@ -44,7 +46,7 @@ impl Journal {
 
     /// Fails if `count` more steps would leave no room for those that end the session.
     pub(crate) fn check_room(&self, count: usize) -> Result<(), String> {
-        let left = (STEPS_MAX - CLOSING_STEPS).saturating_sub(self.steps.len());
+        let left = (STEPS_MAX - RESERVED_STEPS).saturating_sub(self.steps.len());
         if count <= left {
             return Ok(());
         }
@@ -53,7 +55,8 @@ impl Journal {
         ))
     }
 
-    /// Returns the `step` of a theme with other names in place of those that the user has bound.
+    /// Returns the `step` of a theme, with each placeholder that the user has also bound renamed
+    /// from `$name` to `$theme-name`. Otherwise the theme would overwrite the user's value.
     pub(crate) fn without_own_names(&self, step: Step) -> Step {
         let rename = |word: &str| {
             if self.own_names.contains(word.trim_end_matches([':', ','])) {
@@ -66,7 +69,8 @@ impl Journal {
         words.join(" ").parse().unwrap_or(step)
     }
 
-    /// Returns the limit on a pause, which lets any fault with a duration run out.
+    /// Returns the longest pause that is saved. It exceeds [`PAUSE_MAX`] if a fault has a longer
+    /// duration, because the user may have waited for that fault to end.
     fn longest_pause(&self) -> Duration {
         let durations = self.steps.iter().filter_map(|step| match step {
             Step::Inject {
@@ -79,8 +83,9 @@ impl Journal {
     }
 }
 
-/// Renames the fault called `reused` in `steps`, because the names of a scenario are unique.
-fn free_name(steps: &mut [Step], reused: &str) {
+/// Renames the fault called `reused` in `steps`. The user may reuse a name in a session, but each
+/// fault of a scenario needs its own.
+fn rename_earlier_fault(steps: &mut [Step], reused: &str) {
     let replacement = format!("{reused}-until-{}", steps.len());
     for step in steps {
         if let Step::Inject {

@@ -1,4 +1,8 @@
-//! Turns the steps of a session into a scenario, and the rounds of themes into such steps.
+//! Validates the steps that the user enters in a session, and turns them into a scenario that can
+//! be replayed.
+//!
+//! The user can also play one round of a theme, which is a dangerous situation from default runs.
+//! Its steps are written for episodes, so they are adapted to the rules of a scenario first.
 
 use crate::config::names;
 use crate::config::span::Span;
@@ -34,7 +38,8 @@ pub(crate) struct SessionPlanner<'a> {
 pub(crate) struct PlayedRound {
     /// The steps that are known in advance, including the setup.
     pub(crate) steps: Vec<Step>,
-    /// The settings from which the remaining steps are generated, if there are any.
+    /// The settings of the generator that steers the elections of this round, if it has one. Its
+    /// steps depend on the results, and so follow during the run.
     pub(crate) terms: Option<TermSettings>,
 }
 
@@ -101,6 +106,8 @@ impl<'a> SessionPlanner<'a> {
 
         let written = episode.setup.into_iter().chain(round.steps);
         let mut steps = Vec::from_iter(written.filter_map(|step| self.adapt(step)));
+        // A scenario is invalid if damage to a node's data is too close to another fault, so such a
+        // round waits before and after its steps.
         if has_damage {
             steps.insert(0, Step::Sleep(CATCH_UP));
             steps.push(Step::Sleep(CATCH_UP));
@@ -118,7 +125,9 @@ impl<'a> SessionPlanner<'a> {
             return Some(Step::Sleep(SOME_OPERATIONS));
         }
         match step {
+            // `heal earlier` heals the faults of earlier rounds, and a single round has none.
             Step::Heal(Heal::Named(name)) if name == "earlier" => None,
+            // In an episode, this wait lasts as long as the system needs. A scenario needs a limit.
             Step::Wait {
                 until,
                 limit: WaitLimit::System,

@@ -1,4 +1,7 @@
 //! Gives a plan its workers, with their timeouts and their rate.
+//!
+//! Besides the standard workers, a plan may have two kinds of *extras*: long-timeout workers, which
+//! see responses that arrive late, and readers, which only read.
 
 use super::workload::SelectedWorkload;
 use crate::config::span::Span;
@@ -100,7 +103,9 @@ impl<'a> ClientsBuilder<'a> {
             draft.concurrency.is_some() || draft.fault_source() != FaultSource::Nemesis;
         let nodes_with_extras = if omits_extras { 0 } else { self.serving_nodes };
 
-        // Some worker must write. For test commands, `concurrency` is the only count that applies.
+        // There may be no standard workers only if long-timeout workers write instead. A target
+        // with its own test commands has no such workers, and runs `concurrency` commands at a
+        // time.
         let has_other_writers =
             draft.long_timeout_clients.unwrap_or(0) > 0 && !draft.has_test_commands();
         let least = if has_other_writers { 0 } else { 1 };

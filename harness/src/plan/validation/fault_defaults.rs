@@ -13,7 +13,8 @@ use ordeal_nemesis::internal::FaultKind;
 use ordeal_nemesis::planner::Nemesis;
 use std::time::Duration;
 
-/// The shortest run that has closing steps by default.
+/// The shortest run that has closing steps by default: a rotation of the leader and a restart of
+/// all nodes, just before the final reads.
 const CLOSING_TIME_MIN: Span = Span::from_secs(20);
 
 /// The longest interval between two retransmissions of Linux's TCP.
@@ -85,7 +86,8 @@ impl<'a> FaultDefaults<'a> {
             && topology.can_fail_over(topology.admin_group())
             && self.must_survive(FaultClass::Partition)
             && !plan.checks.guarantees.needs_convergence();
-        // A node may detect damage only at a later start, and is then right to stop.
+        // A node may notice damaged files only when it next starts, and may then rightly refuse to
+        // run. A final restart would mistake that for a failure.
         let can_restart =
             self.must_survive(FaultClass::Kill) && !plan.classes().contains_key(&FaultKind::Damage);
 
@@ -134,8 +136,11 @@ impl<'a> FaultDefaults<'a> {
         *bound = Span(bound.0 + backoff).min(*RECOVERY_BOUND.end());
     }
 
-    /// Extends the warm-up so that some writes must survive. Episodes leave no pause between
-    /// faults, so a loss window around every fault covers all that follows.
+    /// Extends the warm-up so that some writes are outside every loss window.
+    ///
+    /// A target with a loss window may lose the writes that it acknowledged within that time of a
+    /// fault or an election. Episodes leave no pause between faults, so only writes from the
+    /// warm-up can be required to survive.
     fn warm_up_beyond_loss_window(&mut self) {
         let guarantees = &self.plan.checks.guarantees;
         let phases = &mut self.plan.phases;
@@ -150,8 +155,11 @@ impl<'a> FaultDefaults<'a> {
         }
     }
 
-    /// Removes the random node flags that could leave memory faults without effect. Every default
-    /// plan has such a fault, so there the flags take precedence.
+    /// Removes the random node flags with which a node needs so little memory that a memory limit
+    /// would have no effect.
+    ///
+    /// Default episodes are exempt. They always have a memory fault, so those flags would otherwise
+    /// never be tested by default.
     fn keep_memory_faults_effective(&mut self) {
         let plan = &mut *self.plan;
         let is_default =

@@ -1,4 +1,5 @@
-//! Determines the guarantees that a run is checked for.
+//! Determines the guarantees that a run is checked for: the consistency level of each workload, and
+//! the *loss window*, which is the time around a fault in which acknowledged writes may be lost.
 
 use crate::config::guarantees::Guarantees;
 use crate::plan::clients::ClientSettings;
@@ -22,6 +23,8 @@ pub(super) fn resolve(draft: &Draft, clients: &ClientSettings) -> Result<Guarant
         .check()
         .map_err(|reason| invalid("[guarantees]", reason))?;
 
+    // A stored plan, which has a `format`, keeps the guarantees that it recorded. Any other draft
+    // starts from those that the target declares, and overrides them with its own.
     let workloads = clients.components();
     let is_stored = draft.format.is_some() && !draft.has_outdated_guarantees;
     if !is_stored {

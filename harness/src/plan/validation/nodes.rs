@@ -50,7 +50,8 @@ fn size_for_seed(draft: &Draft, target: &dyn Target, min: u32, seed: u64) -> Opt
             let largest = min.max(*sizes.end());
             let mut smallest = min.max(*sizes.start());
             if !draft.has_default_faults() {
-                // A named theme cannot be left out, and most themes need a failover.
+                // If the user named themes, it is an error if one does not apply. Most themes need
+                // a failover, so the cluster must be large enough to tolerate the loss of a node.
                 smallest = smallest.max(TOLERANT).min(largest);
             }
             size(&(smallest..=largest), seed)
@@ -59,7 +60,8 @@ fn size_for_seed(draft: &Draft, target: &dyn Target, min: u32, seed: u64) -> Opt
         None => min.max(undeclared_size(seed)),
     };
 
-    // The user's themes may name nodes that a small cluster lacks.
+    // The size varies only for episodes, and only if the user's own themes are valid at that size.
+    // They may name nodes that a small cluster lacks.
     let model = draft.model(u16::try_from(selected).ok()?);
     let mut own_themes = draft.theme.iter().flatten();
     let fits = own_themes.all(|theme| themes::check(theme, &model).is_ok());

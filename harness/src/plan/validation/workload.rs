@@ -99,7 +99,9 @@ impl<'a> WorkloadSelector<'a> {
             return self.select_written_mix(mix, requested, &served);
         }
 
-        // A stored plan that names `mixed` without its parts keeps the parts that it had.
+        // A new plan mixes all workloads that the target serves (`mix_of_all`). A stored plan that
+        // names `mixed` without listing its parts must repeat its run, so it gets the narrower
+        // default mix (`Mix::of_served`).
         let is_stored = draft.has_stored_workload();
         let can_mix = if is_stored {
             WorkloadName::MIXED.is_served(&served)
