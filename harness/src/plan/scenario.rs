@@ -239,7 +239,8 @@ impl ScenarioDraft {
 }
 
 /// Checks that `script` suits the cluster and the time of `plan`, and that a correct cluster
-/// survives it. Returns it with the references to fixed nodes resolved to node names.
+/// survives it. Returns it with the variables that depend only on the cluster, such as `$spare`,
+/// replaced by their nodes.
 fn fit_to_plan(mut script: StepList, plan: &Plan) -> Result<StepList, Problem> {
     let model = plan.cluster.model();
     script.fix_nodes(&model.topology)?;
