@@ -7,6 +7,9 @@
 //!                           └─▶ junit     junit.xml, one test case per axis
 //! ```
 //!
+//! An *axis* is one category of checks, such as consistency or durability. An *anomaly* is one
+//! violation that a check has found, and a *group* has the anomalies with the same symptom.
+//!
 //! This module never changes a result: the verdict is an input, and every number comes from it or
 //! from the evidence. Text that came from the target is untrusted and must be escaped.
 
@@ -104,13 +107,18 @@ impl<'a> Report<'a> {
         }
     }
 
-    /// Copies the sentence about each explained group into `verdict`, which is that of the run.
+    /// Stores the sentence about each explained anomaly in `verdict`, in the group of which that
+    /// anomaly is the example. `verdict` must be the verdict of this report's run.
     pub(crate) fn add_statements(&self, verdict: &mut Verdict) {
         for explained in &self.anomalies {
-            let current = verdict.groups.iter_mut().filter(|it| !it.is_from_guesses());
-            let mut incidents = current.map(|group| &mut group.first);
-            if let Some(incident) = incidents.find(|it| (it.axis, it.example) == explained.place) {
-                incident.statement = Some(explained.text.sentence.clone());
+            let (axis, example) = explained.place;
+            // A group that an older version stored has only a guessed cause, and is left as it is.
+            let group = verdict.groups.iter_mut().find(|group| {
+                let has_example = group.first.axis == axis && group.first.example == example;
+                has_example && !group.is_from_guesses()
+            });
+            if let Some(group) = group {
+                group.first.statement = Some(explained.text.sentence.clone());
             }
         }
     }
@@ -143,7 +151,7 @@ pub(crate) struct RunView<'a> {
     pub(crate) faults: &'a [FaultView],
     /// The roles and terms that the nodes reported, timed on the same clock as the history.
     pub(crate) observations: &'a [Observation],
-    /// The same within each shard.
+    /// The roles and terms that the nodes reported for each shard, if the target has shards.
     pub(crate) shards: &'a [Observation],
     /// The offsets of the nodes' wall clocks, if the run had clock faults.
     pub(crate) clocks: &'a [ClockReading],

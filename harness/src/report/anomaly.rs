@@ -1,7 +1,12 @@
-//! Explains one example of each group of anomalies: its statement, its cause and its sequence.
+//! Explains one example of each group of anomalies: what happened, its cause and its sequence.
 //!
-//! A group has the anomalies that the verdict reports together, such as several lost writes. The
-//! sequence is a short, timed list of the faults, elections and operations around the example.
+//! - An *incident* is the first illegal result of one object, or one failure of a node. Further
+//!   anomalies that follow from it are its *consequences*.
+//! - A *group* has the incidents with the same symptom, such as several lost writes. Its *example*
+//!   is the anomaly that shows its first incident.
+//! - The *witnesses* are the operations that prove the example. The *observer* is the one among
+//!   them whose result is illegal.
+//! - The *sequence* is a short, timed list of the faults, elections and operations around it.
 
 use super::RunView;
 use super::anomaly_text::AnomalyText;
@@ -28,10 +33,16 @@ pub(super) const EXPLAINED_MAX: usize = 20;
 /// The number of operations in a sequence.
 const STEPS_MAX: usize = 4;
 
+/// The index of a finding within its axis of the verdict.
+type FindingIndex = usize;
+/// The index of an anomaly within its finding.
+type AnomalyIndex = usize;
+
 /// The example of a group, with its description and its operations.
 pub(super) struct ExplainedAnomaly<'a> {
-    /// Its axis, the index of its finding there, and its own index in that finding.
-    pub(super) place: (Axis, (usize, usize)),
+    /// The position of `anomaly` in the verdict. The inner pair equals the `example` of the
+    /// group's first incident, and so identifies the group.
+    pub(super) place: (Axis, (FindingIndex, AnomalyIndex)),
     pub(super) validity: Validity,
     pub(super) anomaly: &'a Anomaly,
     pub(super) text: AnomalyText,
@@ -43,10 +54,14 @@ pub(super) struct ExplainedAnomaly<'a> {
     pub(super) observer: Option<&'a Operation>,
     /// The write that was lost or duplicated, if one was.
     pub(super) write: Option<&'a Operation>,
+    /// The keys and elements that the anomaly is about. Long values are shortened to these.
     pub(super) subject: Subject,
     /// The longest linearizable prefix of the key's operations, if `observer` cannot follow it.
     pub(super) prefix: Option<LinearizablePrefix<'a>>,
+    /// The operations that must each precede the next, in a circle, if the check found such a
+    /// cycle.
     pub(super) cycle: Option<Cycle>,
+    /// The faults that caused the anomaly, or that were in effect when it happened.
     pub(super) suspects: Suspects,
 }
 
@@ -93,7 +108,8 @@ impl<'a> ExplainedAnomaly<'a> {
         } else {
             None
         };
-        // The names of a custom workload's operations and anomalies imply nothing.
+        // The prefix is found by treating the key as a register. A custom workload may use the same
+        // names for operations that mean something else, so it gets no prefix.
         let prefix = if run.has_built_in_operations {
             LinearizablePrefix::of(anomaly, history)
         } else {
@@ -121,10 +137,12 @@ impl<'a> ExplainedAnomaly<'a> {
         self.prefix.as_ref()?.impossible()
     }
 
-    /// Returns the report's own statement of the anomaly, if its operations support one.
+    /// Builds a sentence about the anomaly from its operations. Returns `None` if they do not
+    /// support one, in which case the check's own message is used.
     fn claim(&self, run: &RunView<'a>, group: &Group) -> Option<Claim<'a>> {
-        // The narrator expects the operation at fault first. If the checker blamed one, it is
-        // already there. Otherwise, the one that cannot follow the prefix is moved there.
+        // The narrator expects the operation with the illegal result first. If the checker blamed
+        // one, it is already there. Otherwise, the one that cannot follow the prefix is moved
+        // there.
         let mut witnesses = self.witnesses.clone();
         if details::blamed_count(self.anomaly) == 0
             && let Some(blocked) = self.blocked()
@@ -158,13 +176,10 @@ impl<'a> ExplainedAnomaly<'a> {
         }
 
         let claimed = Vec::from_iter(std::iter::once(claim.observer).chain(claim.contradicted));
-        if let Some(cycle) = &self.cycle
-            && !claimed
-                .iter()
-                .all(|operation| is_in_cycle(operation, cycle))
-        {
-            self.cycle = None;
-        }
+        self.drop_cycle_unless_it_has(&claimed);
+
+        // If the claim names both sides of the contradiction, or a cycle shows it, the check's
+        // other witnesses add nothing. Only those of the cycle stay.
         if claim.contradicted.is_some() || self.cycle.is_some() {
             let cycle = self.cycle.as_ref();
             self.witnesses
@@ -173,6 +188,8 @@ impl<'a> ExplainedAnomaly<'a> {
         self.witnesses.extend(&claimed);
         self.order_witnesses();
 
+        // The message of a failed search for a linearization may be about other operations than
+        // the claim, so it is omitted if the claim names both sides.
         let is_searched = AnomalyKind::named(&self.anomaly.kind) == AnomalyKind::NotLinearizable;
         let message = format!("Checker: {}", self.anomaly.details);
         self.text.details = if is_searched && claim.contradicted.is_some() {
@@ -182,6 +199,19 @@ impl<'a> ExplainedAnomaly<'a> {
         };
         self.text.is_complete = true;
         claim.statement
+    }
+
+    /// Drops the cycle if one of the `claimed` operations is not part of it.
+    fn drop_cycle_unless_it_has(&mut self, claimed: &[&Operation]) {
+        let Some(cycle) = &self.cycle else {
+            return;
+        };
+        let has_all = claimed
+            .iter()
+            .all(|operation| is_in_cycle(operation, cycle));
+        if !has_all {
+            self.cycle = None;
+        }
     }
 
     /// Explains the anomaly without a claim, and returns the check's own statement.
@@ -201,7 +231,8 @@ impl<'a> ExplainedAnomaly<'a> {
         }
     }
 
-    /// Sorts the witnesses by their invocation. The steps are the observer and the last others.
+    /// Sorts the witnesses by their invocation, and selects at most [`STEPS_MAX`] of them for the
+    /// sequence: the observer, and the latest of the others.
     fn order_witnesses(&mut self) {
         self.witnesses
             .sort_by_key(|witness| (witness.invoked(), witness.invocation.index));
@@ -231,12 +262,14 @@ impl<'a> ExplainedAnomaly<'a> {
 
         // Some checks end their messages with a period, and some do not.
         example.body = example.body.trim_end_matches('.').to_owned();
+        // A consequence is reported under the title of the lost or duplicated write that it shows.
         if incident.is_consequence {
             example.title = Some(name.clone());
         }
         self.text.sentence = if group.later.is_empty() {
             format!("{example}.{cause}")
         } else {
+            // The heading already names the kind, so the example does not repeat it.
             example.title.take_if(|title| *title == name);
             let label = if incident.necessary.is_some() {
                 "One of them"
@@ -257,6 +290,7 @@ impl<'a> ExplainedAnomaly<'a> {
         {
             moments.push(Entry::of_invocation(write, &self.subject));
         }
+        // An anomaly without operations, such as a node's crash, gets one entry at its own time.
         let time = details::time(self.anomaly).or(details::last_failure_time(self.anomaly));
         if moments.is_empty()
             && let Some(time) = time

@@ -1,4 +1,7 @@
-//! Renders the explained anomalies of a run as HTML.
+//! Renders the explained anomalies of a run as HTML, one box for each.
+//!
+//! A box shows one example of a group of anomalies with the same symptom. Its *witnesses* are the
+//! operations that prove it, and its *steps* are the few witnesses that its timed sequence lists.
 
 use super::anomaly::ExplainedAnomaly;
 use super::cycle::cycle;
@@ -58,6 +61,8 @@ const LEGEND: &str = "Below the faults, each bar is one operation, from its invo
     later time or never. Pale ones are only context. If two bars do not overlap, the left one \
     happened first. The time axis is compressed; labels are exact.";
 
+/// Renders the anomaly with this `number`, counted from 1. `events` are the run's faults, elections
+/// and exits, which are shown between the lines of the logs.
 fn anomaly_box(
     report: &Report<'_>,
     number: usize,
@@ -70,10 +75,12 @@ fn anomaly_box(
     let run = &report.run;
     let subject = &explained.subject;
     let shown = diagram_operations(explained, &run.clients.operations);
+    // The page's header already shows the sentence of the first anomaly, as its lead. The box
+    // repeats it only if it has no figure, and so would be almost empty.
     let is_lead = number == 1 && report.summary.lead().is_some();
     let nodes = run.nodes.iter().map(|node| node.name.as_str()).collect();
-    let wrong_step = explained.anomaly.details.get::<TraceViolation>();
-    let has_figure = !witnesses.is_empty() || wrong_step.is_some();
+    let broken_invariant = explained.anomaly.details.get::<TraceViolation>();
+    let has_figure = !witnesses.is_empty() || broken_invariant.is_some();
 
     html! {
         article class={ "anomaly " (validity) } id={ "anomaly-" (number) } {
@@ -92,7 +99,7 @@ fn anomaly_box(
             (candidates(&explained.suspects))
             (timeline_buttons(explained))
             @if let Some(found) = &explained.cycle { (cycle(found, number)) }
-            @if let Some(step) = &wrong_step {
+            @if let Some(step) = &broken_invariant {
                 (member_logs(&step.violation))
             } @else if !text.details.is_empty() {
                 p.message { (text.details.join("\n")) }
@@ -123,14 +130,12 @@ fn diagram_operations<'a>(
 
     for &operation in witnesses {
         let is_impossible = explained.observer == Some(operation);
-        shown.push((
-            operation,
-            if is_impossible {
-                "impossible"
-            } else {
-                "witness"
-            },
-        ));
+        let class = if is_impossible {
+            "impossible"
+        } else {
+            "witness"
+        };
+        shown.push((operation, class));
     }
     shown.sort_by_key(|(operation, _)| (operation.invoked(), operation.invocation.index));
     shown
@@ -180,7 +185,9 @@ fn context<'a>(
 
 /// Renders the buttons that zoom the timeline to an anomaly and mark it, and search for its key.
 ///
-/// A read may come long after the loss or the duplicate that it shows, so the zoom leaves it out.
+/// The zoom covers the first step, the start of the faults that caused the anomaly, and either the
+/// lost or duplicated write or else the steps before the final reads. A read may come long after
+/// the damage that it shows, and including it would make the zoom too wide.
 fn timeline_buttons(explained: &ExplainedAnomaly<'_>) -> Markup {
     let Some(last) = explained.text.sequence.last() else {
         return html! {};
@@ -206,6 +213,7 @@ fn timeline_buttons(explained: &ExplainedAnomaly<'_>) -> Markup {
 
     let from_ms = times.clone().fold(f64::MAX, f64::min);
     let to_ms = times.fold(0.0, f64::max);
+    // The margin on each side is a quarter of the range, and at least 100 ms.
     let margin = ((to_ms - from_ms) / 4.0).max(100.0);
     let marks = serde_json::json!(Vec::from_iter(marks.iter().map(|mark| mark.map(millis))));
     html! {

@@ -1,4 +1,5 @@
-//! The timeline rows of the faults.
+//! The timeline rows of the faults. Each fault is drawn as a horizontal *band*, and bands that
+//! overlap in time are stacked on different *levels* of their row.
 
 use super::figure::{at, millis};
 use super::row::row;
@@ -10,7 +11,8 @@ use std::collections::BTreeMap;
 /// The height of a band, in pixels.
 pub(super) const BAND: usize = 20;
 
-/// Returns the CSS variables that position an interval on the axis.
+/// Returns the CSS variables that position an interval on the time axis: `--a` is its start and
+/// `--b` its end, in milliseconds.
 pub(super) fn interval_style((from, to): TimeInterval) -> String {
     format!("--a:{};--b:{}", millis(from), millis(to))
 }
@@ -18,11 +20,20 @@ pub(super) fn interval_style((from, to): TimeInterval) -> String {
 /// Puts an interval on the first level that is free at its start, and returns that level. `ends`
 /// has the end of the last interval on each level.
 pub(super) fn stack(ends: &mut Vec<Time>, (from, to): TimeInterval) -> usize {
-    let free = ends.iter().position(|end| *end <= from);
-    let level = free.unwrap_or(ends.len());
-    ends.resize(ends.len().max(level + 1), to);
-    ends[level] = to;
-    level
+    if let Some(level) = ends.iter().position(|end| *end <= from) {
+        ends[level] = to;
+        return level;
+    }
+    ends.push(to);
+    ends.len() - 1
+}
+
+/// The row of one fault class.
+#[derive(Default)]
+struct ClassRow {
+    /// The end of the last band on each level.
+    ends: Vec<Time>,
+    bands: Vec<Markup>,
 }
 
 /// Renders one row per fault class, tall enough for its overlapping faults. The page's script
@@ -34,10 +45,10 @@ pub(super) fn fault_rows(faults: &[FaultView], end: Time) -> Markup {
             .filter_map(|fault| Some((fault.window(end)?, fault))),
     );
     windows.sort_by_key(|(window, _)| *window);
-    // For each class, the end of the last band on each level, and the bands.
-    let mut classes: BTreeMap<String, (Vec<Time>, Vec<Markup>)> = BTreeMap::new();
+
+    let mut classes: BTreeMap<String, ClassRow> = BTreeMap::new();
     for (window, fault) in windows {
-        let (ends, bands) = classes.entry(fault.what.class().to_string()).or_default();
+        let ClassRow { ends, bands } = classes.entry(fault.what.class().to_string()).or_default();
         let level = stack(ends, window);
         bands.push(html! {
             div class={ "band " (fault.what.class()) " " (fault.status.word()) }
@@ -46,8 +57,9 @@ pub(super) fn fault_rows(faults: &[FaultView], end: Time) -> Markup {
         });
     }
     html! {
-        @for (class, (ends, bands)) in classes {
-            (row("fault", &class, ends.len() * BAND, &html! { @for band in bands { (band) } }))
+        @for (class, class_row) in classes {
+            @let track = html! { @for band in &class_row.bands { (band) } };
+            (row("fault", &class, class_row.ends.len() * BAND, &track))
         }
     }
 }

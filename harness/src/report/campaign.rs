@@ -1,5 +1,11 @@
-//! Renders a campaign as HTML, Markdown, JUnit XML and terminal text. Each finding lists the runs
-//! that have it, shortest first.
+//! Renders a campaign, which is a series of runs, as HTML, Markdown, JUnit XML and terminal text.
+//!
+//! - A *symptom* says what went wrong, such as a lost write. A *signature* adds the circumstances:
+//!   the workload and the cause.
+//! - A *group* has the runs of one target with the same symptom, shortest first. It is a *finding*
+//!   if that is a violation, and otherwise a reason why runs have no definite result.
+//! - A finding is *known* if the user has accepted it.
+//! - The *baseline* is an earlier campaign, against which a finding is new or recurring.
 
 mod junit;
 mod markdown;
@@ -126,8 +132,9 @@ impl<'a> CampaignView<'a> {
         }
     }
 
-    /// Returns the lines below the heading of `group`: its signatures, and why it is accepted.
-    fn details(&self, group: &Group) -> Vec<String> {
+    /// Lists the circumstances in which `group` occurred, each with its number of runs. Returns
+    /// `None` if no signature has any.
+    fn circumstances_line(&self, group: &Group) -> Option<String> {
         // Signatures are marked as new only in a recurring finding. In a new one, all would be.
         let baseline = self.baseline.as_ref().map(|(summary, _)| summary);
         let baseline = baseline.filter(|old| group.trend(old) == Trend::Recurring);
@@ -143,11 +150,21 @@ impl<'a> CampaignView<'a> {
             (!circumstances.is_empty()).then(|| format!("{circumstances} ({runs}{mark})"))
         };
         let signatures = Vec::from_iter(group.signatures.iter().filter_map(describe));
-        let mut lines = Vec::from_iter((!signatures.is_empty()).then(|| signatures.join("; ")));
-        lines.extend(group.known.iter().map(|entry| format!("accepted: {entry}")));
-        lines.extend((group.known.as_ref()).and_then(|entry| entry.narrowing(&group.symptom)));
-        // A symptom's message has its numbers masked. The summary of the shortest run has them, but
-        // only if this group is that run's first finding.
+        (!signatures.is_empty()).then(|| signatures.join("; "))
+    }
+
+    /// Returns the lines below the heading of `group`: its circumstances, why it is accepted, and
+    /// an example.
+    fn details(&self, group: &Group) -> Vec<String> {
+        let mut lines = Vec::from_iter(self.circumstances_line(group));
+        if let Some(entry) = &group.known {
+            lines.push(format!("accepted: {entry}"));
+            lines.extend(entry.narrowing(&group.symptom));
+        }
+
+        // Without an example, the summary of the shortest run is shown if it adds something. It
+        // has the numbers that a symptom's message masks, but describes only that run's first
+        // finding, which may belong to another group.
         let run = &group.runs[0];
         let adds_to_symptom = |first: &DistinctFinding| {
             group.symptom.message.is_some() && first.signature.symptom() == group.symptom
@@ -175,6 +192,8 @@ impl<'a> CampaignView<'a> {
                 ));
             }
         }
+
+        // An accepted finding that no run had may be fixed, unless no run reached a verdict.
         let is_met = |entry: &KnownEntry| {
             let mut groups = self.summary.groups.iter();
             groups.any(|group| group.known.as_ref() == Some(entry))
@@ -212,7 +231,8 @@ impl<'a> CampaignView<'a> {
         events.into_iter().map(share).collect()
     }
 
-    /// Returns the share of the pairs of theme and setting that were covered, if there are any.
+    /// Describes how many combinations of a theme (a kind of fault situation) and a setting of the
+    /// target (a flag or a cluster size) were tested. Returns `None` if there are no combinations.
     fn pairs(&self) -> Option<String> {
         let settings = self.summary.settings.iter();
         let covered: usize = settings.clone().map(|setting| setting.covered.len()).sum();

@@ -1,5 +1,8 @@
 //! Reduces a history of any length to a bounded amount of data for the HTML report.
 //!
+//! The report's timeline draws each operation as a box in a *lane*, which is a row for clients
+//! whose lifetimes do not overlap. A *witness* is an operation that is part of an anomaly.
+//!
 //! The history is read twice: first for process lifetimes and totals, then to draw the operations.
 
 use super::anomaly::examples;
@@ -25,7 +28,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(super) const OPERATIONS_KEPT_MAX: u64 = 25_000;
 /// The maximum number of lanes. Additional lanes are drawn on top of the first ones.
 const LANES_MAX: usize = 64;
-/// The maximum number of functions whose latencies are shown.
+/// The maximum number of operation types (the `f` of an event) whose latencies are shown.
 const FUNCTIONS_MAX: usize = 64;
 /// The number of boxes that fit across one lane.
 const LANE_BOXES_MAX: f64 = 1_500.0;
@@ -48,7 +51,7 @@ pub(crate) struct HistoryView {
     /// explained anomalies and the other operations on their keys.
     pub(super) operations: Vec<Operation>,
     pub(super) outcomes: Outcomes,
-    /// The latencies of each function, by outcome.
+    /// The latencies of each type of operation, indexed by outcome: `ok`, `fail` and `info`.
     pub(super) latencies: BTreeMap<String, [Latencies; 3]>,
     /// The sample of operations that the page embeds individually.
     pub(super) selection: Selection,
@@ -111,13 +114,28 @@ impl HistoryView {
 
     /// Adds `operation` to its lane, the plots and, if needed, the kept operations.
     fn add(&mut self, operation: Operation, statistics: &HistoryStatistics) {
+        self.add_to_phase(&operation);
+        self.series.add(&operation);
+        self.add_to_lane(&operation, statistics);
+        self.add_latency(&operation);
+        if self.are_all_kept() || statistics.is_explained(&operation.invocation) {
+            self.operations.push(operation);
+        }
+    }
+
+    /// Records the phase of `operation`. A phase starts with its earliest invocation.
+    fn add_to_phase(&mut self, operation: &Operation) {
         let from = operation.invoked();
         let phase = operation.phase().unwrap_or("main");
         match self.phases.iter_mut().find(|(name, _)| name == phase) {
             Some((_, start)) => *start = from.min(*start),
             None => self.phases.push((phase.to_owned(), from)),
         }
-        self.series.add(&operation);
+    }
+
+    /// Draws `operation` in its lane, and embeds it in the page if it is part of the sample.
+    fn add_to_lane(&mut self, operation: &Operation, statistics: &HistoryStatistics) {
+        let from = operation.invoked();
         let index = operation.invocation.index;
         let span = self.span();
         let is_witness = statistics.witnesses.contains(&index);
@@ -128,21 +146,24 @@ impl HistoryView {
             span / LANE_BOXES_MAX
         };
         let to = operation.completed().map_or(span, millis);
-        let lane = self.lane_of(&operation);
-        let lane = &mut self.lanes[lane];
+        let lane_index = self.lane_of(operation);
+        let lane = &mut self.lanes[lane_index];
         lane.add(millis(from), to, operation.status(), is_witness, gap);
-        if self.selection.select(operation.status(), is_witness) {
-            lane.lines.add(&operation, is_witness);
+
+        let is_sampled = self.selection.select(operation.status(), is_witness);
+        if is_sampled {
+            lane.lines.add(operation, is_witness);
         }
         lane.name(operation.process(), statistics.explained.contains(&index));
+    }
+
+    /// Records the latency of `operation`, unless its type would exceed [`FUNCTIONS_MAX`].
+    fn add_latency(&mut self, operation: &Operation) {
         let f = &operation.invocation.f;
-        if let Some(latency) = operation.latency()
-            && (self.latencies.len() < FUNCTIONS_MAX || self.latencies.contains_key(f))
-        {
-            self.latencies.entry(f.clone()).or_default()[operation.status() as usize].add(latency);
-        }
-        if self.are_all_kept() || statistics.is_explained(&operation.invocation) {
-            self.operations.push(operation);
+        let has_room = self.latencies.len() < FUNCTIONS_MAX || self.latencies.contains_key(f);
+        if has_room && let Some(latency) = operation.latency() {
+            let by_outcome = self.latencies.entry(f.clone()).or_default();
+            by_outcome[operation.status() as usize].add(latency);
         }
     }
 

@@ -1,4 +1,7 @@
 //! Plots the offset of each node's wall clock from the host's clock.
+//!
+//! Offsets range from milliseconds to days, and may be negative. The vertical scale is therefore
+//! linear near zero and logarithmic beyond, and its unit is a *decade*: a factor of ten.
 
 use super::figure::millis;
 use super::plot::{HEIGHT, plot};
@@ -25,20 +28,14 @@ pub(super) fn clock_row(readings: &[ClockReading], span: f64) -> Markup {
         return html! {};
     }
 
-    let all = readings
-        .iter()
-        .flat_map(|reading| [reading.set_ns, reading.reported_ns]);
-    let heights = all.flatten().map(decades);
-    let (low, high) = heights.fold((0.0_f64, 0.0_f64), |(low, high), at| {
-        (low.min(at), high.max(at))
-    });
-    let low = low.floor();
-    let high = high.ceil().max(low + 1.0);
+    let (low, high) = scale_range(readings);
+    // SVG measures heights from the top.
     let height = |ns: i64| HEIGHT * (high - decades(ns)) / (high - low);
+    // Label the steps that are within the plot. The tolerance of 0.1 keeps those at its edges.
     let levels: Vec<(f64, String)> = (1..=STEPS)
         .flat_map(|step| [step_ns(step), -step_ns(step)])
         .chain([0])
-        .map(|ns| (height(ns), level(ns)))
+        .map(|ns| (height(ns), offset_label(ns)))
         .filter(|(at, _)| (-0.1..=HEIGHT + 0.1).contains(at))
         .collect();
 
@@ -61,6 +58,22 @@ pub(super) fn clock_row(readings: &[ClockReading], span: f64) -> Markup {
     plot(span, &legend, &levels, &shapes)
 }
 
+/// Returns the bottom and the top of the scale, in whole decades. The range includes zero and all
+/// `readings`, and spans at least one decade.
+fn scale_range(readings: &[ClockReading]) -> (f64, f64) {
+    let offsets = readings
+        .iter()
+        .flat_map(|reading| [reading.set_ns, reading.reported_ns]);
+    let mut low = 0.0_f64;
+    let mut high = 0.0_f64;
+    for position in offsets.flatten().map(decades) {
+        low = low.min(position);
+        high = high.max(position);
+    }
+    let bottom = low.floor();
+    (bottom, high.ceil().max(bottom + 1.0))
+}
+
 /// The number of labeled scale steps on each side of zero.
 const STEPS: u32 = 9;
 
@@ -77,7 +90,7 @@ fn decades(ns: i64) -> f64 {
 }
 
 /// Formats a scale label: `+1 s`, `0`, `-100 ms`.
-fn level(ns: i64) -> String {
+fn offset_label(ns: i64) -> String {
     // The steps are at 90 ms, 990 ms and so on, so adding 10 ms gives round labels.
     let ms = (ns.unsigned_abs() + 10_000_000) / 1_000_000;
     let sign = if ns < 0 { "-" } else { "+" };
@@ -101,6 +114,7 @@ fn line(
             continue;
         };
         let at = millis(reading.time);
+        // In an SVG path, `M` moves without drawing, and `L` draws a line.
         let pen = if at - last > GAP_MS { 'M' } else { 'L' };
         let _ = write!(path, "{pen}{at} {:.2}", height(ns));
         last = at;
@@ -135,7 +149,7 @@ mod tests {
         ] {
             assert!((decades(ns) - steps).abs() < 1e-9, "{ns}");
         }
-        let labels = [0, 90_000_000, -990_000_000, 9_999_990_000_000].map(level);
+        let labels = [0, 90_000_000, -990_000_000, 9_999_990_000_000].map(offset_label);
         assert_eq!(labels, ["0", "+100 ms", "-1 s", "+10,000 s"]);
     }
 

@@ -52,6 +52,7 @@ pub(super) fn listed(items: &[impl Borrow<str>]) -> String {
 pub(super) fn nice(least: f64) -> f64 {
     let power = 10f64.powf(least.log10().floor());
     let steps = [1.0, 2.0, 5.0, 10.0];
+    // The tolerance keeps a rounding error from pushing an exact match up to the next step.
     let step = steps
         .into_iter()
         .find(|step| step * power >= least * (1.0 - 1e-9));

@@ -1,4 +1,7 @@
 //! The lines of a verdict that name its distinct findings, and mark the known ones.
+//!
+//! A finding is *known* if an entry in `known.toml` accepts it, and *new* otherwise. Its *symptom*
+//! says what went wrong, such as a stale read, regardless of the workload and the cause.
 
 use crate::finding::signature::Signature;
 use crate::verdict::{DistinctFinding, Verdict};
@@ -17,6 +20,8 @@ pub(super) fn notes(verdict: &Verdict) -> Vec<(&'static str, String)> {
         .iter()
         .any(|finding| finding.signature.symptom() != new[0].signature.symptom());
     let mut notes = Vec::new();
+    // The new findings are listed to set them apart from known ones, or if they have several
+    // symptoms. A single symptom needs no list.
     if !known.is_empty() && !new.is_empty() {
         notes.push(("not known", listed(&new)));
     } else if has_several_symptoms {
@@ -32,11 +37,14 @@ pub(super) fn notes(verdict: &Verdict) -> Vec<(&'static str, String)> {
         notes.push(("known", format!("{} ({reason})", listed(&findings))));
     }
 
+    // An entry is too broad if it accepts a finding only through a less exact message.
     let advice = BTreeSet::from_iter(verdict.findings.iter().filter_map(|finding| {
         let entry = finding.known.as_ref()?;
         entry.narrowing(&finding.signature)
     }));
     notes.extend(advice.into_iter().map(|advice| ("too broad", advice)));
+
+    // A near miss says how a new finding differs from an entry that almost accepts it.
     let near_misses =
         BTreeSet::from_iter(new.iter().filter_map(|finding| finding.near_miss.clone()));
     notes.extend(near_misses.into_iter().map(|text| ("near miss", text)));
@@ -62,6 +70,7 @@ pub(super) fn listed_briefly(findings: &[&DistinctFinding]) -> String {
     symptoms.join("; ")
 }
 
+/// Describes each distinct symptom with its workloads, in the order of first occurrence.
 fn symptoms(findings: &[&DistinctFinding]) -> Vec<String> {
     let mut symptoms: Vec<(Signature, Vec<&str>)> = Vec::new();
     for DistinctFinding { signature, .. } in findings {

@@ -1,4 +1,5 @@
-//! Renders `junit.xml`, with one test case per axis.
+//! Renders `junit.xml`, with one test case per axis. An axis is one category of checks, such as
+//! consistency, and a known finding is a violation that the user has accepted.
 //!
 //! An invalid axis is a JUnit failure and an unknown axis is a JUnit error, so that neither passes
 //! and the two can be distinguished. Each known finding is a skipped case, and so is an axis that
@@ -115,10 +116,13 @@ fn axis_result(verdict: &Verdict, name: Axis, axis: &AxisVerdict) -> CaseResult 
             .filter(|finding| finding.axis == name),
     );
     let has_only_known = !own.is_empty() && own.iter().all(|finding| finding.known.is_some());
+    // `with_known` is set if all findings of the run are known. It says whether the run then
+    // passes, or is undecided for another reason.
     match (axis.validity, verdict.with_known) {
         (Validity::Valid, _) => CaseResult::Passed,
         (_, Some(WithKnown::Passed)) => CaseResult::Skipped,
         (_, Some(WithKnown::Undecided)) => {
+            // Only an axis that leaves the run undecided is an error.
             let mut checks = axis.findings.iter();
             if name == Axis::Coverage || checks.any(|check| check.validity == Validity::Unknown) {
                 CaseResult::Error
@@ -141,6 +145,8 @@ pub(super) fn document(totals: &str, suite: &str, body: &str) -> String {
 
 /// Lists every anomaly of `axis`, followed by the command that repeats the run.
 fn details(report: &Report<'_>, axis: Axis) -> String {
+    // The explained examples come first, with their full text. The others get a title and their
+    // message. Anomalies can be equal, so the examples are recognized by their address.
     let explained = &report.summary.anomalies;
     let is_example = |anomaly| {
         report

@@ -27,7 +27,10 @@ pub(super) fn client_rows(lanes: &[Lane], span: f64) -> Markup {
 /// The operations of one worker.
 #[derive(Debug, Default)]
 pub(super) struct Lane {
+    /// The boxes of each outcome, in the order of [`OperationStatus::ALL`].
     outcomes: [MergedIntervals; 3],
+    /// The boxes of the operations that are part of an anomaly. They are drawn on top of the
+    /// others.
     witnesses: MergedIntervals,
     /// The clients in this lane, starting with those that an explained anomaly names.
     clients: Vec<Process>,
@@ -105,6 +108,7 @@ impl MergedIntervals {
         let mut path = String::new();
         for (from, to) in &self.0 {
             let width = ((to - from) * 100.0).round() / 100.0;
+            // Each box is a rectangle from 1 to 9 in a lane that is 10 units high.
             let _ = write!(path, "M{from} 1v8h{width}v-8z");
         }
         path

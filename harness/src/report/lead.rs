@@ -1,6 +1,8 @@
 //! States an anomaly of a run in one sentence: its name, the operation, the node and the time.
 //!
-//! The sentence is built from the anomaly's kind and operations, and claims only what they show.
+//! The sentence is built from the anomaly's kind and its *witnesses*, which are the operations that
+//! the check cites, and claims only what they show. The *observer* is the witness whose result is
+//! illegal.
 
 use super::figure::at;
 use super::operation::write_text;
@@ -49,8 +51,10 @@ struct DependencyCycle {
     edges: Vec<Edge>,
 }
 
+/// The kind of an edge in a [`DependencyCycle`].
 #[derive(PartialEq, Deserialize)]
 enum Dependency {
+    /// An anti-dependency: one transaction read a key, and missed a write of the other.
     #[serde(rename = "rw")]
     ReadWrite,
     #[serde(other)]
@@ -70,12 +74,14 @@ struct Edge {
     element: Value,
 }
 
-/// The describer of one anomaly.
+/// The inputs from which the sentence about one anomaly is built.
 pub(super) struct Narrator<'n, 'a> {
     pub(super) anomaly: &'n Anomaly,
     /// The anomaly's operations, starting with the one that the checker blames.
     pub(super) witnesses: &'n [&'a Operation],
+    /// The keys and elements that the anomaly is about.
     pub(super) subject: &'n Subject,
+    /// Whether the sentence may say that a node answered, or only that it received the request.
     pub(super) voice: Voice,
 }
 
@@ -93,8 +99,9 @@ impl<'a> Narrator<'_, 'a> {
         let observer = *self.witnesses.first()?;
         let is_transaction = observer.invocation.f == "txn";
 
-        // Some kinds have a sentence of their own, and return early. The others yield a clause that
-        // follows the description of the observer's response.
+        // The match is on the kind that the check reported, which may be less specific than the
+        // diagnosed `kind`. Some cases have a sentence of their own, and return early. The others
+        // yield a clause that follows the description of the observer's response.
         let clause = match (AnomalyKind::named(&self.anomaly.kind), write) {
             (AnomalyKind::NotLinearizable, _) => {
                 return Some(match prove(self.anomaly, self.witnesses, history) {
@@ -121,8 +128,10 @@ impl<'a> Narrator<'_, 'a> {
                 return self.missing_write(kind);
             }
             (AnomalyKind::Undecided, _) => return None,
+            // Older verdicts list the witnesses in any order, so the observer is unknown.
             _ if !details::lists_observer_first(self.anomaly) => return None,
-            // The checker names the key and the values, and the other transactions involved.
+            // The checker's own message is better here, because it names the key, the values and
+            // the other transactions.
             _ if is_transaction => return None,
             (AnomalyKind::DeniedRelease, _) => ", although that client held the lock",
             _ => "",
@@ -148,7 +157,8 @@ impl<'a> Narrator<'_, 'a> {
         response(operation, self.subject, self.voice)
     }
 
-    /// States the result that the checker blames, and the one at which its search failed.
+    /// States that no order of the operations explains the `blamed` result. If the search for an
+    /// order failed at another operation, the sentence names that one too.
     fn unexplained(&self, blamed: &'a Operation) -> Claim<'a> {
         let blocked = details::first_blocked(self.anomaly);
         let mut others = self.witnesses.iter().copied().filter(|it| *it != blamed);
@@ -215,7 +225,9 @@ impl<'a> Narrator<'_, 'a> {
         Claim::new(&AnomalyKind::DuplicatedWrite, &text, read, Some(write))
     }
 
-    /// States that the sum in `read` fits a loss or a duplicate, of which `write` is a candidate.
+    /// States that the counter's sum in `read` is wrong because a write was lost or applied twice,
+    /// as `kind` says. A sum does not identify that write, so `write` is named only as a
+    /// possibility, unless it is the only candidate for a duplicate.
     fn wrong_sum(
         &self,
         kind: &AnomalyKind,

@@ -7,6 +7,9 @@
 //!   ✗   read k3 → 1    p2   n1, term 1   impossible: it would return 2
 //! ```
 //!
+//! The prefix is the longest legal order in which the operations could have taken effect. An
+//! operation is *stuck* if it is a candidate for the next step, but leads to no complete order.
+//!
 //! A verdict stores the conflicting operations but not the prefix, so this module repeats the
 //! search on the operations of the affected key.
 
@@ -37,6 +40,7 @@ const STEPS_MAX: usize = 14;
 pub(super) struct LinearizablePrefix<'a> {
     /// The operations on the key, in order of invocation.
     operations: Vec<&'a Operation>,
+    /// The checker's result: the steps of the prefix, and the operations that are stuck after it.
     found: Contradiction,
     /// The display name of the key, such as `k3`.
     object: String,
@@ -121,6 +125,8 @@ impl<'a> LinearizablePrefix<'a> {
         }
     }
 
+    /// Renders the row of the step at position `rank`, from 1. An asterisk marks a step whose
+    /// position the history does not determine.
     fn step(&self, rank: usize, step: &OrderStep) -> TableRow {
         let state = match &step.state {
             Some(state) => html! { strong { (state) } },
@@ -133,6 +139,7 @@ impl<'a> LinearizablePrefix<'a> {
         self.row(&rank, &step.telling, &state)
     }
 
+    /// Renders the row of an operation that is stuck after the prefix, with the reason.
     fn stuck(&self, stuck: &BlockedOperation) -> TableRow {
         let why = match (&stuck.instead, stuck.can_follow) {
             (_, true) => html! { "possible, but the remaining operations cannot follow it" },

@@ -1,4 +1,7 @@
 //! Renders the merged logs of all nodes around an anomaly.
+//!
+//! Logs can be far larger than a page. Each node therefore contributes only the lines within some
+//! *radius*, a distance in time, of the *moments* at which the anomaly's sequence has an entry.
 
 use super::Report;
 use super::figure::{at, length};
@@ -43,8 +46,13 @@ struct Excerpt {
 
 /// Returns the lines of `node` nearest to `moments`, within the limits divided by `divisor`.
 fn nearest(logs: &NodeLogs, node: Node, moments: &[Time], divisor: usize) -> Excerpt {
-    let bytes_max = BYTES_MAX / divisor;
-    let lines_max = (LINES_MAX / divisor).max(1);
+    let radius = readable_radius(logs, node, moments);
+    let lines = read_near(logs, node, moments, radius);
+    keep_nearest(Excerpt { lines, radius }, moments, divisor)
+}
+
+/// Returns about the largest radius within which the log of `node` has at most [`BYTES_MAX`] bytes.
+fn readable_radius(logs: &NodeLogs, node: Node, moments: &[Time]) -> u64 {
     let fits = |radius: &u64| {
         let intervals = near(moments, *radius);
         let sizes = intervals.iter().map(|interval| logs.bytes(node, interval));
@@ -53,11 +61,15 @@ fn nearest(logs: &NodeLogs, node: Node, moments: &[Time], divisor: usize) -> Exc
     // Shrink the radius by a fifth at a time, until there is little enough to read.
     let radii = std::iter::successors(Some(u64::MAX), |radius| Some(radius / 5 * 4));
     let mut radii = radii.take_while(|radius| *radius > RADIUS_MIN);
-    let mut radius = radii.find(fits).unwrap_or(RADIUS_MIN);
+    radii.find(fits).unwrap_or(RADIUS_MIN)
+}
 
+/// Reads the lines of `node` that are within `radius` of `moments`, and shortens long ones.
+fn read_near(logs: &NodeLogs, node: Node, moments: &[Time], radius: u64) -> Vec<LogLine> {
     let mut lines = Vec::new();
     for interval in near(moments, radius) {
-        // A burst can exceed the limit even within the smallest radius.
+        // A burst of output can exceed the limit even within the smallest radius, so the callback
+        // stops the reading once the room is used up.
         let mut room = BYTES_MAX;
         logs.read(node, &interval, |mut line| {
             line.text = printable::excerpt(&line.text, LINE_CHARS_MAX).into_owned();
@@ -66,23 +78,30 @@ fn nearest(logs: &NodeLogs, node: Node, moments: &[Time], divisor: usize) -> Exc
             room > 0
         });
     }
+    lines
+}
 
+/// Keeps the lines of `excerpt` that are nearest to `moments` and fit the limits divided by
+/// `divisor`. If any are dropped, the radius shrinks to the distance of the first of those.
+fn keep_nearest(mut excerpt: Excerpt, moments: &[Time], divisor: usize) -> Excerpt {
+    let bytes_max = BYTES_MAX / divisor;
+    let lines_max = (LINES_MAX / divisor).max(1);
     let distance = |line: &LogLine| {
         let distances = moments.iter().map(|moment| moment.0.abs_diff(line.time.0));
         distances.min().unwrap_or(0)
     };
-    // Of the lines that were read, keep the nearest ones that fit this node's share.
-    lines.sort_by_key(distance);
+    excerpt.lines.sort_by_key(distance);
+
     let mut bytes = 0;
-    for (index, line) in lines.iter().enumerate() {
+    for (index, line) in excerpt.lines.iter().enumerate() {
         bytes += line.text.len();
         if index >= lines_max || bytes > bytes_max {
-            radius = distance(line);
-            lines.truncate(index);
+            excerpt.radius = distance(line);
+            excerpt.lines.truncate(index);
             break;
         }
     }
-    Excerpt { lines, radius }
+    excerpt
 }
 
 /// Renders the logs around the `sequence` of the anomaly `number`, between the run's `events`.

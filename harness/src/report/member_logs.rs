@@ -26,8 +26,11 @@ pub(super) fn member_logs(violation: &Violation) -> Markup {
     }
 }
 
+/// Draws a table with one row per member and one column per log index.
 fn figure(violation: &Violation) -> Markup {
     let logs = &violation.logs;
+    // The columns cover the longest excerpt of a log, and also the offending index, which may be
+    // beyond the end of every log.
     let first = logs[0].first;
     let listed = logs.iter().map(|log| log.entries.len() as u64).max();
     let offending = violation.index.map(|index| index.saturating_sub(first) + 1);

@@ -54,10 +54,12 @@ impl Party {
 
 /// Returns the messages that are nearest to `moments`, in order of time.
 ///
-/// Only nodes have a journal, so a message from or to another party has one time for both ends.
+/// Each node records the messages that it sends and receives in a journal. Clients and services
+/// have none, so a message from or to one of them has the same time at both ends.
 fn nearest(logs: &NodeLogs, nodes: &BTreeSet<&str>, moments: &[Time]) -> Vec<Arrow> {
     let distance =
         |message: &MessageRecord| moments.iter().map(|at| at.0.abs_diff(message.time.0)).min();
+    // The map is ordered by distance, so removing its last entry keeps the nearest messages.
     let mut nearest = BTreeMap::new();
     // The first record of a message is its sending, or its receipt if the sender has no journal.
     let first_records = logs
@@ -80,7 +82,13 @@ fn nearest(logs: &NodeLogs, nodes: &BTreeSet<&str>, moments: &[Time]) -> Vec<Arr
     let mut arrows = Vec::from_iter(nearest.into_values().map(arrow));
     arrows.sort_by_key(|arrow| arrow.message.time);
 
-    // Each receipt completes the earliest open arrow with the same text.
+    add_arrivals(&mut arrows, logs);
+    arrows
+}
+
+/// Sets the arrival time of the `arrows` between nodes, which must be in order of time. Each
+/// recorded receipt completes the earliest arrow with the same text that has not arrived yet.
+fn add_arrivals(arrows: &mut [Arrow], logs: &NodeLogs) {
     for receipt in logs.messages().filter(|message| !message.sent) {
         let open = arrows.iter_mut().filter(|arrow| arrow.arrived.is_none());
         let mut sent = open.filter(|arrow| arrow.message.time <= receipt.time);
@@ -88,7 +96,6 @@ fn nearest(logs: &NodeLogs, nodes: &BTreeSet<&str>, moments: &[Time]) -> Vec<Arr
             arrow.arrived = Some(receipt.time);
         }
     }
-    arrows
 }
 
 /// Renders the messages nearest to `moments`, or nothing if the `nodes` have no journals.
@@ -109,6 +116,7 @@ pub(super) fn messages(logs: &NodeLogs, nodes: &BTreeSet<&str>, moments: &[Time]
         .flat_map(|arrow| [Some(arrow.message.time), arrow.arrived]);
     let times = BTreeSet::from_iter(times.flatten());
     let x = |id: &str| MARGIN + COLUMN / 4 + parties.range(..party(id)).count() * COLUMN;
+    // The rows start below the names of the parties, which take three rows.
     let y = |time: Time| (3 + times.range(..time).count()) * ROW;
     let width = MARGIN + parties.len() * COLUMN;
     let height = (times.len() + 4) * ROW;
@@ -129,6 +137,7 @@ pub(super) fn messages(logs: &NodeLogs, nodes: &BTreeSet<&str>, moments: &[Time]
                     @let y1 = y(message.time);
                     @let x2 = x(&message.dest);
                     @let y2 = arrived.map_or(y1 + ROW / 2, y);
+                    // The arrow of a lost message ends halfway.
                     @let x2 = if arrived.is_some() { x2 } else { x1.midpoint(x2) };
                     g.lost[arrived.is_none()] {
                         title { (message.text) }

@@ -1,4 +1,7 @@
 //! Formats operations for display.
+//!
+//! A `subject` has the keys and elements that an anomaly is about. Long values and transactions are
+//! shortened to the parts that concern it.
 
 use super::figure::{at, length};
 use super::transaction::{steps, steps_text};
@@ -21,7 +24,8 @@ pub(super) fn key_text(operation: &Operation) -> Option<String> {
 
 /// Formats the invocation: `write k3 = 5`.
 pub(super) fn invocation_text(operation: &Operation) -> String {
-    // A custom workload's `txn` need not have steps.
+    // A built-in operation has its own notation. That text is empty for the `txn` of a custom
+    // workload if it has no steps, so such an operation gets the generic form below.
     if let Some(text) = describe_invocation(&operation.invocation).filter(|text| !text.is_empty()) {
         return text;
     }
@@ -47,9 +51,11 @@ pub(super) fn result_text(operation: &Operation, subject: &Subject) -> Option<St
     }
     match &completion.value {
         _ if invocation.f == "delete" => None,
+        // An operation without an argument, such as a read, has found nothing.
         Value::Null if invocation.value.is_null() => Some("nil".into()),
         Value::Bool(false) if invocation.f == "cas" => Some("not swapped".into()),
         Value::Null | Value::Bool(true) => None,
+        // A write that returns its own argument only acknowledges.
         value if *value == invocation.value => None,
         // Quote a string, so that "7" differs from 7.
         value @ Value::String(_) => Some(brief(&value.to_string().into())),
@@ -63,7 +69,8 @@ pub(super) fn completion_text(operation: &Operation, subject: &Subject) -> Strin
         return "no response".into();
     };
     let error = completion.error.as_ref();
-    // A client that has no codes of its own repeats the outcome.
+    // A client without error codes uses `FAIL` or `INFO`, which would only repeat the outcome. Its
+    // message is shown instead.
     let code = error.map_or(String::new(), |error| match error.code.as_str() {
         "FAIL" | "INFO" => format!(": {:.VALUE_CHARS_MAX$}", error.message),
         code => format!(": {code}"),

@@ -39,7 +39,8 @@ impl CompressedAxis {
             last = Some(*time);
         }
 
-        // Leave margins for faults that start before the first time or end after the last.
+        // Scale the positions to the range from 4% to 92%. The margins are for faults that start
+        // before the first time or end after the last.
         let total = if position > 0.0 { position } else { 1.0 };
         for at in positions.values_mut() {
             *at = 4.0 + *at / total * 88.0;
@@ -62,7 +63,8 @@ impl CompressedAxis {
     }
 }
 
-/// Returns the relative width of an interval of `nanos` nanoseconds, which grows logarithmically.
+/// Returns the relative width of an interval of `nanos` nanoseconds. It is at least 1, so that
+/// distinct times stay apart, and grows by about 1 for each factor of ten above 0.1 ms.
 fn width(nanos: u64) -> f64 {
     1.0 + (1.0 + float(nanos) / 100_000.0).log10()
 }
@@ -108,7 +110,8 @@ fn percent(position: f64) -> String {
     format!("{position:.2}%")
 }
 
-/// Renders the cause, or else the first candidates.
+/// Renders a lane for each fault that is proven to be the cause. Without such a proof, renders the
+/// first faults that were in effect, and counts the others.
 fn faults(run: &RunView<'_>, axis: &CompressedAxis, suspects: &Suspects) -> Markup {
     let shown = suspects.shown();
     let is_cause = !suspects.proven.is_empty();
@@ -146,7 +149,8 @@ fn lane(
     title: &str,
     note: &str,
 ) -> Markup {
-    // Anchor the labels at the end of the bar that leaves them more space.
+    // Anchor the labels at the end of the bar that leaves them more space. A bar that starts in the
+    // first 40% of the width leaves enough on its right.
     let (side, position) = if left <= 100.0 - right || left < 40.0 {
         ("left", left)
     } else {

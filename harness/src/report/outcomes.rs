@@ -17,10 +17,11 @@ fn outcome(error: &FrequentError) -> &'static str {
     }
 }
 
-/// Returns true if most operations of the function `f` did not succeed.
+/// Returns true if most operations of the type `f` did not succeed.
 ///
-/// A healthy node rejects most conditional operations, and a client may report that as a failure.
-/// Their definite failures therefore count only if none of them succeeded.
+/// A healthy node rejects most conditional operations, such as a compare-and-set, and a client may
+/// report that as a failure. Their definite failures therefore count only if none of them
+/// succeeded.
 fn is_mostly_failing(f: &str, count: &OutcomeCount) -> bool {
     let is_conditional = f == "cas" || Request::may_be_declined(f);
     if is_conditional && count.ok > 0 {
@@ -40,19 +41,22 @@ pub(super) fn dominant_failures(outcomes: &Outcomes) -> Option<String> {
         counts.filter(|(f, count)| is_mostly_failing(f, count) && total(count) * 10 >= all);
 
     let parts = failing.map(|(f, count)| {
-        let error = outcomes.errors.iter().find(|error| error.f == *f);
-        let error = error.map_or(String::new(), |error| {
-            let count = grouped(error.count);
-            let code = &error.code;
-            let message = &error.message;
-            let is_cut = message.chars().count() > 60;
-            let rest = if is_cut { "…" } else { "" };
-            format!(", {count} with {code}: {message:.60}{rest}")
-        });
+        let most_frequent = outcomes.errors.iter().find(|error| error.f == *f);
+        let error = most_frequent.map_or(String::new(), error_clause);
         let [unsuccessful, attempted] = [count.fail + count.info, total(count)].map(grouped);
         format!("{unsuccessful} of {attempted} {f} operations did not succeed{error}")
     });
     parts.reduce(|all, part| format!("{all}; {part}"))
+}
+
+/// Returns the clause that counts and quotes `error`, with the first 60 characters of its message.
+fn error_clause(error: &FrequentError) -> String {
+    let count = grouped(error.count);
+    let code = &error.code;
+    let message = &error.message;
+    let is_cut = message.chars().count() > 60;
+    let rest = if is_cut { "…" } else { "" };
+    format!(", {count} with {code}: {message:.60}{rest}")
 }
 
 /// Renders the tables of outcomes and errors.

@@ -32,8 +32,9 @@ pub(super) struct Series {
 impl Series {
     /// Creates an empty series for a run of `span` milliseconds.
     pub(super) fn new(span: f64) -> Self {
+        // A step has a round length, and lasts at least 50 ms.
         let step = nice((span / STEPS).max(50.0));
-        let steps = index(span, step) + 1;
+        let steps = step_index(span, step) + 1;
         Series {
             step,
             counts: vec![[0; 3]; steps],
@@ -51,7 +52,7 @@ impl Series {
         let Some(completed) = operation.completed() else {
             return;
         };
-        let index = index(millis(completed), self.step).min(self.counts.len() - 1);
+        let index = step_index(millis(completed), self.step).min(self.counts.len() - 1);
         self.counts[index][operation.status() as usize] += 1;
         if let (OperationStatus::Ok, Some(latency)) = (operation.status(), operation.latency()) {
             self.histograms[index].add(latency);
@@ -81,12 +82,13 @@ impl Series {
     }
 }
 
+/// Returns the index of the time step that contains `at`. Both arguments are in milliseconds.
 #[expect(
     clippy::cast_possible_truncation,
     clippy::cast_sign_loss,
     reason = "small, positive"
 )]
-fn index(at: f64, step: f64) -> usize {
+fn step_index(at: f64, step: f64) -> usize {
     (at / step) as usize
 }
 
@@ -95,8 +97,9 @@ pub(super) fn plot_rows(series: &Series, span: f64) -> Markup {
     html! { (throughput(series, span)) (latency(series, span)) }
 }
 
-/// Renders a plot with a `legend`, labeled `levels` in the margin, and SVG `shapes` in a coordinate
-/// system of `span` milliseconds by [`HEIGHT`].
+/// Renders a plot with a `legend`, and with SVG `shapes` in a coordinate system of `span`
+/// milliseconds by [`HEIGHT`]. Each of `levels` is a label of the vertical axis, with its distance
+/// from the top.
 pub(super) fn plot(
     span: f64,
     legend: &Markup,
@@ -121,8 +124,29 @@ fn throughput(series: &Series, span: f64) -> Markup {
     let peak = series.per_second(totals.max().unwrap_or(0)).max(1.0);
     let grid_step = nice(peak / 3.0);
     let axis_max = (peak / grid_step).ceil() * grid_step;
+    let paths = stacked_bars(series, axis_max, span);
+
+    // The factor of 1.001 keeps the top label in spite of rounding errors.
+    let levels = std::iter::successors(Some(grid_step), |rate| Some(rate + grid_step));
+    let levels = levels.take_while(|rate| *rate <= axis_max * 1.001);
+    let levels: Vec<_> = levels
+        .map(|rate| (HEIGHT * (1.0 - rate / axis_max), rate.to_string()))
+        .collect();
+    let legend = html! { "throughput (operations/s), excluding recovery probes and final reads" };
+    let shapes = html! {
+        @for (status, path) in OperationStatus::ALL.iter().zip(paths) {
+            @if !path.is_empty() { path class={ "bars " (status.as_str()) } d=(path) {} }
+        }
+    };
+    plot(span, &legend, &levels, &shapes)
+}
+
+/// Returns an SVG path for the bars of each outcome: `ok`, `fail` and `info`. `axis_max` is the
+/// rate at the top of the plot, in operations per second.
+fn stacked_bars(series: &Series, axis_max: f64, span: f64) -> [String; 3] {
     let mut paths = [const { String::new() }; 3];
     for (index, counts) in series.counts.iter().enumerate() {
+        // SVG measures from the top, so the bars start at `HEIGHT` and grow toward 0.
         let mut base = HEIGHT;
         for (path, count) in paths.iter_mut().zip(counts) {
             let height = series.per_second(*count) / axis_max * HEIGHT;
@@ -138,18 +162,7 @@ fn throughput(series: &Series, span: f64) -> Markup {
             base -= height;
         }
     }
-    let levels = std::iter::successors(Some(grid_step), |rate| Some(rate + grid_step));
-    let levels = levels.take_while(|rate| *rate <= axis_max * 1.001);
-    let levels: Vec<_> = levels
-        .map(|rate| (HEIGHT * (1.0 - rate / axis_max), rate.to_string()))
-        .collect();
-    let legend = html! { "throughput (operations/s), excluding recovery probes and final reads" };
-    let shapes = html! {
-        @for (status, path) in OperationStatus::ALL.iter().zip(paths) {
-            @if !path.is_empty() { path class={ "bars " (status.as_str()) } d=(path) {} }
-        }
-    };
-    plot(span, &legend, &levels, &shapes)
+    paths
 }
 
 /// The bottom of the logarithmic latency scale, in nanoseconds.
@@ -160,9 +173,10 @@ const LATENCY_MIN: u64 = 100_000;
 fn latency(series: &Series, span: f64) -> Markup {
     let decades = decades_above(series.slowest).ceil().max(1.0);
     let height = |nanos: u64| HEIGHT * (1.0 - decades_above(nanos) / decades);
+    // Label each power of ten, up to the top of the plot, whose height is 0.
     let levels = (0..).map_while(|power| LATENCY_MIN.checked_mul(10_u64.pow(power)));
     let levels: Vec<(f64, String)> = levels
-        .map(|level| (height(level), short(level)))
+        .map(|level| (height(level), latency_label(level)))
         .take_while(|(height, _)| *height > -1.0)
         .collect();
     let legend = html! {
@@ -170,8 +184,8 @@ fn latency(series: &Series, span: f64) -> Markup {
         i.key.p50 {} " median " i.key.p99 {} " 99th percentile"
     };
     let shapes = html! {
-        path.line.p99 d=(stairs(series, |[_, p99]| height(p99), span)) {}
-        path.line.p50 d=(stairs(series, |[p50, _]| height(p50), span)) {}
+        path.line.p99 d=(step_line(series, |[_, p99]| height(p99), span)) {}
+        path.line.p50 d=(step_line(series, |[p50, _]| height(p50), span)) {}
     };
     plot(span, &legend, &levels, &shapes)
 }
@@ -182,8 +196,9 @@ fn decades_above(nanos: u64) -> f64 {
 }
 
 /// Returns the SVG path of a step line, with breaks at steps that have no `ok` operation.
-fn stairs(series: &Series, height: impl Fn([u64; 2]) -> f64, span: f64) -> String {
+fn step_line(series: &Series, height: impl Fn([u64; 2]) -> f64, span: f64) -> String {
     let mut path = String::new();
+    // In an SVG path, `M` moves without drawing, and `L` draws a line.
     let mut pen = 'M';
     for (index, step) in series.latencies().enumerate() {
         let left = float(index as u64) * series.step;
@@ -197,7 +212,7 @@ fn stairs(series: &Series, height: impl Fn([u64; 2]) -> f64, span: f64) -> Strin
 }
 
 /// Formats a latency scale label: `0.1 ms`, `10 ms`, `1 s`.
-fn short(nanos: u64) -> String {
+fn latency_label(nanos: u64) -> String {
     match nanos {
         0..1_000_000 => format!("0.{} ms", nanos / 100_000),
         1_000_000..1_000_000_000 => format!("{} ms", nanos / 1_000_000),
@@ -240,7 +255,7 @@ mod tests {
     #[test]
     fn scale_labels_are_round_numbers() {
         assert_eq!(
-            [100_000, 10_000_000, 1_000_000_000].map(short),
+            [100_000, 10_000_000, 1_000_000_000].map(latency_label),
             ["0.1 ms", "10 ms", "1 s"]
         );
     }

@@ -28,15 +28,15 @@ use std::io::Write as _;
 /// The maximum number of embedded operations, not counting those of anomalies.
 const RECORDED_MAX: u64 = 150_000;
 /// The time resolution of embedded operations, in nanoseconds.
-const MOMENT_NS: u64 = 10_000;
+const TICK_NS: u64 = 10_000;
 /// The bit of [`RecordedOperation::how`] that marks an operation of an anomaly.
 const WITNESS_FLAG: u8 = 4;
 
 /// A systematic sample of the operations to embed.
 #[derive(Debug, Default)]
 pub(super) struct Selection {
-    /// The sampling intervals: one in `every[0]` successful operations is embedded, and one in
-    /// `every[1]` of the others.
+    /// The sampling intervals. One in `every[0]` successful operations is embedded, and one in
+    /// `every[1]` of the failed and indeterminate ones.
     every: [u64; 2],
     /// The numbers of successful and of other operations that were seen so far.
     counted: [u64; 2],
@@ -62,7 +62,8 @@ impl Selection {
         }
     }
 
-    /// Returns true if the next operation is selected. The operations of anomalies always are.
+    /// Counts the next operation, and returns true if it is embedded. A witness, which is an
+    /// operation of an anomaly, always is.
     pub(super) fn select(&mut self, status: OperationStatus, is_witness: bool) -> bool {
         let kind = usize::from(status != OperationStatus::Ok);
         let is_next = self.counted[kind].is_multiple_of(self.every[kind]);
@@ -99,22 +100,24 @@ pub(super) struct RecordedOperations(Vec<RecordedOperation>);
 
 #[derive(Debug)]
 struct RecordedOperation {
-    /// The invocation time, in units of [`MOMENT_NS`]. `to` is the completion time, if any.
+    /// The invocation time, in units of [`TICK_NS`]. `to` is the completion time, if any.
     from: u64,
     to: Option<u64>,
     /// The outcome's discriminant, plus [`WITNESS_FLAG`] if the operation belongs to an anomaly.
     how: u8,
     process: u64,
+    /// The type of the operation, such as `read`.
     f: String,
     key: String,
-    /// The invocation and the result as text, with a tab in place of the key.
+    /// The invocation and the result as text. The key has its own column, so a tab marks its place
+    /// here, and the page's script puts it back.
     text: String,
     responder: Responder,
 }
 
 impl RecordedOperations {
     pub(super) fn add(&mut self, operation: &Operation, is_witness: bool) {
-        let moment = |time: Time| time.0 / MOMENT_NS;
+        let moment = |time: Time| time.0 / TICK_NS;
         let one_line = |text: &str| printable::line(text).into_owned();
         let key = key_text(operation).map_or(String::new(), |key| one_line(&key));
         let invocation = one_line(&invocation_text(operation));
@@ -143,19 +146,21 @@ impl RecordedOperations {
     fn columns<'a>(&'a self, responders: &mut BTreeMap<&'a Responder, usize>) -> Value {
         let mut lines: Vec<&RecordedOperation> = self.0.iter().collect();
         lines.sort_by_key(|line| line.from);
-        let responder = lines.iter().map(|line| {
-            let next = responders.len();
-            *responders.entry(&line.responder).or_insert(next)
-        });
-        let responder: Vec<usize> = responder.collect();
-        let mut last = 0;
-        // Store the gap since the previous completion, which is small and compresses well.
-        let gaps = lines.iter().map(|line| {
-            let gap = signed(line.from) - signed(last);
-            last = line.to.unwrap_or(line.from);
-            gap
-        });
-        let gaps: Vec<i64> = gaps.collect();
+
+        let mut responder_indices: Vec<usize> = Vec::new();
+        let mut gaps: Vec<i64> = Vec::new();
+        let mut previous_end = 0;
+        for &line in &lines {
+            let unused_index = responders.len();
+            let index = *responders.entry(&line.responder).or_insert(unused_index);
+            responder_indices.push(index);
+
+            // Store the gap since the previous completion, which is small and compresses well.
+            gaps.push(signed(line.from) - signed(previous_end));
+            previous_end = line.to.unwrap_or(line.from);
+        }
+
+        // An operation that never completed took -1. `how` is a string with one digit each.
         let took = |line: &&RecordedOperation| line.to.map_or(-1, |to| signed(to - line.from));
         json!({
             "gap": gaps,
@@ -165,7 +170,7 @@ impl RecordedOperations {
             "f": lines.iter().map(|line| line.f.as_str()).collect::<Vec<_>>(),
             "key": lines.iter().map(|line| line.key.as_str()).collect::<Vec<_>>(),
             "text": lines.iter().map(|line| line.text.as_str()).collect::<Vec<_>>(),
-            "place": responder,
+            "place": responder_indices,
         })
     }
 }

@@ -9,7 +9,8 @@ use crate::verdict::Verdict;
 use ordeal_workloads::internal::PROBE_KEY;
 use ordeal_workloads::pairing::Operation;
 
-/// The meaning of the `node` of an operation.
+/// The meaning of the `node` of an operation, which decides whether a sentence may say that this
+/// node answered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Voice {
     /// The node that answered.
@@ -76,10 +77,12 @@ pub(super) fn response(operation: &Operation, subject: &Subject, voice: Voice) -
     }
 }
 
+/// Returns the name of the operation's node for a sentence.
 pub(super) fn node(operation: &Operation) -> &str {
     operation.node().unwrap_or("a node")
 }
 
+/// Names the operation's key for a sentence: `key 2`.
 pub(super) fn key(operation: &Operation) -> String {
     match &operation.invocation.key {
         None => "the object".to_owned(),
@@ -88,6 +91,7 @@ pub(super) fn key(operation: &Operation) -> String {
     }
 }
 
+/// Formats the time at which `operation` completed, or else at which it was invoked.
 pub(super) fn time(operation: &Operation) -> String {
     at(end(operation))
 }

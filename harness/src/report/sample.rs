@@ -52,7 +52,8 @@ impl Sample {
         self.history.iter().cloned().map(Ok)
     }
 
-    /// Returns the verdict with its groups.
+    /// Returns the verdict with its anomalies diagnosed and grouped by symptom, as a real run's
+    /// are.
     fn grouped(&self) -> Verdict {
         let history = || Ok(self.events());
         let Ok(diagnoses) = diagnose(&self.verdict, true, history);
@@ -248,6 +249,7 @@ fn history(operations: u64, ms: u64, workers: u64) -> Vec<Event> {
         let mut request = invocation(index, *current, f, at);
         request.value = json!(troubled.then_some(operation));
         history.extend([request, completion(index + 1, *current, kind, at + took)]);
+        // After an indeterminate operation, the worker continues as a new process.
         if kind == EventKind::Info {
             *current += workers;
         }
@@ -255,6 +257,7 @@ fn history(operations: u64, ms: u64, workers: u64) -> Vec<Event> {
     history
 }
 
+/// Returns three faults for a run of `ms` milliseconds. Their times are percentages of the run.
 fn faults(ms: u64) -> Vec<FaultView> {
     let fault = |what: &str, nodes: &[&str], from: u64, to: u64, evidence: &str| {
         let at = |percent: u64| ms * MS * percent / 100;
@@ -274,6 +277,7 @@ fn faults(ms: u64) -> Vec<FaultView> {
     ]
 }
 
+/// Returns the statuses of a run of `ms` milliseconds, in which n2 takes over when n1 is killed.
 fn observations(ms: u64) -> Vec<Observation> {
     let saw = |percent, node, role, term| observation(ms * percent / 100, node, role, term);
     vec![

@@ -1,4 +1,8 @@
 //! The headline of a verdict, and the order in which its anomalies are reported.
+//!
+//! A verdict has one *axis* for each category of checks, such as consistency or progress. The
+//! `Trace` axis checks the protocol events that the nodes report. A finding is *known* if the user
+//! has accepted it.
 
 use super::figure::listed;
 use crate::finding::anomaly_kind::AnomalyKind;
@@ -29,6 +33,7 @@ pub(super) fn title(exit: Exit) -> &'static str {
 /// Returns the phrase that follows the [`title`] of a run.
 pub(super) fn headline(verdict: &Verdict) -> String {
     let has_failed = |check: Check| failed(&verdict.progress).any(|found| check.produced(found));
+    // If its time cut the run short, the headline says which part of the plan was tested.
     let share = verdict.share();
     let scope = share.map_or_else(String::new, |share| format!(" in {share}"));
     let reason = match verdict.status() {
@@ -38,18 +43,8 @@ pub(super) fn headline(verdict: &Verdict) -> String {
             return format!("all findings{scope} are known, but {reason}");
         }
         Exit::Valid => return valid_headline(verdict, &scope),
-        Exit::Violated => {
-            let first_axis = verdict.groups.first().map(|group| group.first.axis);
-            return match violations(&verdict.consistency, Some(&verdict.durability)) {
-                Some(seen) if first_axis == Some(Axis::Trace) => {
-                    format!("{WRONG_STEP}, and {seen}")
-                }
-                Some(seen) => seen,
-                None if first_axis == Some(Axis::Trace) => WRONG_STEP.to_owned(),
-                None => internal_violation(verdict).to_owned(),
-            };
-        }
-        // A node that has crashed cannot recover.
+        Exit::Violated => return violated_headline(verdict),
+        // A crash comes first, because it also explains a failed recovery.
         Exit::NoProgress if has_failed(Check::UnplannedDeaths) => "a node exited unexpectedly",
         Exit::NoProgress if has_failed(Check::Recovery) || has_failed(Check::Groups) => {
             "the cluster did not recover after healing"
@@ -61,6 +56,19 @@ pub(super) fn headline(verdict: &Verdict) -> String {
         _ => return format!("{NO_VIOLATIONS}{scope}, but {}", undecided_reason(verdict)),
     };
     reason.to_owned()
+}
+
+/// Summarizes a run with a violation. If the first reported anomaly is a broken protocol invariant,
+/// the headline starts with that, and then names what the clients saw.
+fn violated_headline(verdict: &Verdict) -> String {
+    let first_axis = verdict.groups.first().map(|group| group.first.axis);
+    let starts_with_invariant = first_axis == Some(Axis::Trace);
+    match violations(&verdict.consistency, Some(&verdict.durability)) {
+        Some(seen) if starts_with_invariant => format!("{WRONG_STEP}, and {seen}"),
+        Some(seen) => seen,
+        None if starts_with_invariant => WRONG_STEP.to_owned(),
+        None => internal_violation(verdict).to_owned(),
+    }
 }
 
 /// Summarizes a valid run. `scope` names its share of the plan, or is empty.
@@ -94,6 +102,7 @@ pub(super) fn history_headline(
     })
 }
 
+/// Names a violation that is not in the client history, such as a failed assertion inside a node.
 fn internal_violation(verdict: &Verdict) -> &'static str {
     let findings = verdict.assertions.iter().flat_map(failed);
     let mut anomalies = findings.flat_map(|finding| &finding.anomalies);
@@ -118,7 +127,8 @@ fn failed(axis: &AxisVerdict) -> impl Iterator<Item = &Finding> {
     findings.filter(|finding| finding.validity == Validity::Invalid)
 }
 
-/// Returns the property that `finding` checked. Older verdicts identify only linearizability.
+/// Returns the property that `finding` checked. An older verdict does not store the property, which
+/// is then known only for the linearizability check.
 fn property(finding: &Finding) -> Option<&str> {
     let check = Check::Linearizability
         .produced(finding)
@@ -204,8 +214,9 @@ pub(super) fn outcomes(verdict: &Verdict) -> String {
 /// Returns the labeled notes on the limits of a run's coverage. They list either the tested or the
 /// untested fault classes, whichever are fewer.
 pub(super) fn not_exercised(missing: &NotExercised) -> Vec<(&'static str, String)> {
-    // Few targets declare the kinds of fault that are not a `FaultClass`, so those are named only
-    // if they are missing.
+    // `released` is `None` for the kinds of fault that are not a `FaultClass`. Few targets support
+    // those, so one that is not listed as missing may not have been tested either. They are
+    // therefore never named as tested.
     let is_named =
         |class: &&FaultKind| class.released().is_some() || missing.fault_classes.contains(class);
     let classes = FaultKind::ALL.iter().filter(is_named);

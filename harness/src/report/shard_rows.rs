@@ -21,6 +21,8 @@ pub(super) fn shard_rows(changes: &[Observation], end: Time) -> Markup {
     html! { @for (shard, changes) in by_shard { (shard_row(shard, &changes, end)) } }
 }
 
+/// Renders the periods in which each node led `shard`, or nothing if none did. `changes` are the
+/// shard's status changes, in order of time.
 fn shard_row(shard: &str, changes: &[&Observation], end: Time) -> Markup {
     let mut level_ends = Vec::new();
     let mut bands = Vec::new();
@@ -29,6 +31,7 @@ fn shard_row(shard: &str, changes: &[&Observation], end: Time) -> Markup {
         .enumerate()
         .filter(|(_, it)| it.role == "leader")
     {
+        // A node leads until its next change of status, or else until the end of the run.
         let next = changes[index + 1..]
             .iter()
             .find(|next| next.node == change.node);

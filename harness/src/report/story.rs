@@ -1,4 +1,6 @@
 //! Lists a run's events on one clock: faults, elections, operations and the output of the nodes.
+//!
+//! The *sequence* of an anomaly is a short selection of these events that shows how it came about.
 
 use super::RunView;
 use super::figure::{at, listed};
@@ -116,6 +118,7 @@ pub(super) fn events(run: &RunView<'_>) -> Vec<Entry> {
 
 /// Returns the start of `fault`, with the files in which it destroyed data, and its end.
 fn fault_entries(run: &RunView<'_>, fault: &FaultView) -> impl Iterator<Item = Entry> + use<> {
+    // Nodes that lost data in the same files are named together.
     let mut nodes_by_files: BTreeMap<&[String], Vec<String>> = BTreeMap::new();
     for lost in run
         .verdict
@@ -147,8 +150,10 @@ fn fault_entries(run: &RunView<'_>, fault: &FaultView) -> impl Iterator<Item = E
     moments.into_iter().filter_map(entry)
 }
 
-/// Returns the moments at which a node was first seen as the leader of a term. One that only missed
-/// some polls was not elected again.
+/// Returns the moments at which a node was first seen as the leader of a term.
+///
+/// Status polls that got no answer (the role `silent`) are skipped. Otherwise a leader that only
+/// missed some polls would seem to have been elected again.
 fn elections(run: &RunView<'_>) -> Vec<Entry> {
     let mut last_status = BTreeMap::new();
     let statuses = if run.shards.is_empty() {
@@ -156,13 +161,15 @@ fn elections(run: &RunView<'_>) -> Vec<Entry> {
     } else {
         run.shards
     };
-    let answers = statuses.iter().filter(|seen| seen.role != "silent");
-    let changes = answers.filter(|seen| {
+
+    let mut entries = Vec::new();
+    for seen in statuses.iter().filter(|seen| seen.role != "silent") {
         let status = (&seen.role, seen.term);
-        let has_changed = last_status.insert((&seen.node, &seen.group), status) != Some(status);
-        has_changed && seen.role == "leader"
-    });
-    let entries = changes.map(|seen| {
+        let previous = last_status.insert((&seen.node, &seen.group), status);
+        if seen.role != "leader" || previous == Some(status) {
+            continue;
+        }
+
         let term = known_term(seen.term);
         let term = term.map_or(String::new(), |term| format!(" of term {term}"));
         let group = seen
@@ -170,9 +177,9 @@ fn elections(run: &RunView<'_>) -> Vec<Entry> {
             .as_ref()
             .map_or(String::new(), |name| format!(" in group {name}"));
         let text = format!("{} is seen as the leader{term}{group}", seen.node);
-        Entry::new(seen.time, Source::Status, text)
-    });
-    entries.collect()
+        entries.push(Entry::new(seen.time, Source::Status, text));
+    }
+    entries
 }
 
 /// Returns the short sequence of an anomaly: its own `moments`, the faults that `suspects` shows,
@@ -192,8 +199,9 @@ pub(super) fn sequence(
     let entries = faults.iter().flat_map(|fault| fault_entries(run, fault));
     moments.extend(entries.filter(|entry| entry.time <= last));
 
-    // The final reads may show a write's fate long after it was decided. Elections therefore count
-    // only until shortly after both the write and those faults have ended.
+    // The final reads may reveal a lost or duplicated write long after the damage, and the
+    // elections in between are irrelevant. Elections are therefore listed only until shortly after
+    // both the write and the shown faults have ended.
     let heals = faults.iter().filter_map(|fault| fault.healed);
     let until = write.map_or(last, |write| {
         let decided = heals.fold(end(write), Time::max);
@@ -208,6 +216,7 @@ pub(super) fn sequence(
 
 /// Returns the first elections between `from` and `until`. The last one counts those left out.
 fn first_elections(run: &RunView<'_>, from: Time, until: Time) -> Vec<Entry> {
+    // A status poll sees a new leader some time after its election, so the interval is extended.
     let seen_within = from.0..=until.0.saturating_add(POLL_LAG_NS);
     let mut entries = elections(run);
     entries.retain(|entry| seen_within.contains(&entry.time.0));

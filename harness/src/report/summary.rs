@@ -1,7 +1,10 @@
 //! The view model of a verdict: a headline, one row per workload, status lines and anomalies.
 //!
-//! It is built from the typed fields of the findings. If a finding has none, because an older
-//! version stored it, its stored summary is shown instead.
+//! A verdict has one *axis* for each category of checks, and one *finding* for the result of each
+//! check. The consistency findings become the rows, and the other axes become the status lines.
+//!
+//! The model is built from the typed fields of the findings. If a finding has none, because an
+//! older version stored it, its stored summary is shown instead.
 
 mod coverage;
 
@@ -76,7 +79,7 @@ impl Note {
     }
 }
 
-/// The verdicts in which a status line is shown on its own, however short they are.
+/// Whether a status line is kept when the terminal's verdict is shortened to fit on a screen.
 #[derive(Clone, Copy)]
 pub(super) enum Essential {
     Always,
@@ -128,6 +131,7 @@ impl Summary {
         let mut lines = Vec::from_iter(durability_line(durability, consistency));
         lines.push(axis_line(Axis::Progress, &verdict.progress));
         lines.extend(verdict.coverage.findings.iter().filter_map(coverage_line));
+        // `all_axes` starts with the axes that every verdict has. Each further one gets a line.
         let optional = verdict.all_axes().skip(verdict.axes().len());
         lines.extend(optional.map(|(name, axis)| axis_line(name, axis)));
 
@@ -252,8 +256,8 @@ impl Row {
     }
 }
 
-/// Returns the operations that no fault affected, if most of them failed. Returns `None` if
-/// the cluster did not recover, which already explains that.
+/// Returns the counts of the operations that no fault affected (the baseline), if most of them
+/// failed. Returns `None` if the run failed to make progress, which already explains such failures.
 fn failing_baseline(verdict: &Verdict) -> Option<Baseline> {
     let statistics = &verdict.coverage.finding(Check::Operations)?.statistics;
     let baseline = Baseline::deserialize(statistics.get(Baseline::STATISTIC)?).ok()?;
@@ -264,6 +268,7 @@ fn failing_baseline(verdict: &Verdict) -> Option<Baseline> {
 /// Returns the labeled remarks that qualify the result of a run.
 fn notes(verdict: &Verdict) -> Vec<Note> {
     let is_violated = verdict.exit().validity() == Validity::Invalid;
+    // A program that the user ran from a prompt may have caused the violation.
     let own_commands = verdict.own_commands.filter(|_| is_violated);
 
     let names = verdict.defects.join(", ");
@@ -333,8 +338,9 @@ fn ignored_sync_warning(verdict: &Verdict) -> Option<String> {
     (verdict.sync_ignored && candidates.any(destroyed_data)).then(|| warning.to_owned())
 }
 
-/// Describes the losses that the loss window has permitted. A valid run may omit its durability
-/// line.
+/// Describes the lost writes that were permitted because they were acknowledged within the target's
+/// loss window of a fault. Only a valid run gets this note, because its short verdict may omit the
+/// durability line that would otherwise report them.
 fn permitted_losses(verdict: &Verdict) -> Option<String> {
     let finding = verdict.durability.finding(Check::LossWindow)?;
     (verdict.exit() == Exit::Valid).then(|| finding.details.to_string())
@@ -381,49 +387,55 @@ fn is_unchecked(axis: &AxisVerdict) -> bool {
 
 /// Builds one row per consistency check. `name` labels the findings that name no workload.
 fn rows(name: &str, consistency: &AxisVerdict, durability: Option<&AxisVerdict>) -> Vec<Row> {
-    // The row of a set or a queue counts lost elements, which its durability check reports.
-    let has_losses = |finding: &Finding| {
-        let mut others = durability.iter().flat_map(|axis| &axis.findings);
-        finding.counts.lost > Some(0)
-            && others.any(|other| {
-                other.workload == finding.workload && other.validity == Validity::Invalid
-            })
-    };
-
-    let row = |finding: &Finding| {
-        let counts = level_detail(finding).or_else(|| element_counts(&finding.counts));
-        // The property and the counts fully describe a valid workload. A file or an older verdict
-        // needs its summary, which may also state an assumption.
-        let needs_summary = finding.validity != Validity::Valid
-            || finding.workload.is_none()
-            || details::has_too_few_requests(finding);
-        let stored_operations = || finding.statistics.get("operations")?.as_u64();
-        Row {
-            name: finding.workload.as_deref().unwrap_or(name).to_owned(),
-            property: finding
-                .property
-                .clone()
-                .unwrap_or_else(|| finding.check.replace('_', " ")),
-            operations: finding.counts.operations.or_else(stored_operations),
-            is_plain: !needs_summary && !has_losses(finding) && level_detail(finding).is_none(),
-            validity: if has_losses(finding) {
-                Validity::Invalid
-            } else {
-                finding.validity
-            },
-            detail: if needs_summary {
-                Some(finding.details.to_string())
-            } else {
-                counts
-            },
-        }
-    };
-
     let checks = consistency
         .findings
         .iter()
         .filter(|found| !is_hint(found) && !is_placeholder(found));
-    checks.map(row).collect()
+    checks
+        .map(|finding| consistency_row(name, finding, durability))
+        .collect()
+}
+
+/// Returns true if the consistency `finding` of a set or a queue counts lost elements, and the
+/// durability check of its workload has failed. Its row then shows those losses, and must not say
+/// "ok" even though the consistency check itself has passed.
+fn has_reported_losses(finding: &Finding, durability: Option<&AxisVerdict>) -> bool {
+    let mut others = durability.iter().flat_map(|axis| &axis.findings);
+    finding.counts.lost > Some(0)
+        && others
+            .any(|other| other.workload == finding.workload && other.validity == Validity::Invalid)
+}
+
+/// Builds the row of one consistency `finding`. `name` labels it if it names no workload.
+fn consistency_row(name: &str, finding: &Finding, durability: Option<&AxisVerdict>) -> Row {
+    let has_losses = has_reported_losses(finding, durability);
+    let counts = level_detail(finding).or_else(|| element_counts(&finding.counts));
+    // The property and the counts fully describe a valid workload. Any other finding shows its
+    // summary. That includes one without a workload, which comes from a history file or an
+    // older verdict, and whose summary may state an assumption.
+    let needs_summary = finding.validity != Validity::Valid
+        || finding.workload.is_none()
+        || details::has_too_few_requests(finding);
+    let stored_operations = || finding.statistics.get("operations")?.as_u64();
+    Row {
+        name: finding.workload.as_deref().unwrap_or(name).to_owned(),
+        property: finding
+            .property
+            .clone()
+            .unwrap_or_else(|| finding.check.replace('_', " ")),
+        operations: finding.counts.operations.or_else(stored_operations),
+        is_plain: !needs_summary && !has_losses && level_detail(finding).is_none(),
+        validity: if has_losses {
+            Validity::Invalid
+        } else {
+            finding.validity
+        },
+        detail: if needs_summary {
+            Some(finding.details.to_string())
+        } else {
+            counts
+        },
+    }
 }
 
 /// Describes the result of a check for a level below the strictest: `strongest level that holds:
@@ -490,7 +502,8 @@ fn durability_line(axis: &AxisVerdict, consistency: &AxisVerdict) -> Option<Stat
         grouped(lost)
     )];
 
-    // Only the last value of a register is left for the final reads to check.
+    // The final reads see only the last value of a register. If a register is not linearizable, "0
+    // missing" could mislead, so the line says what the count cannot show.
     let is_register = |finding: &Finding| Check::Linearizability.produced(finding);
     let mut findings = consistency.findings.iter();
     if lost == 0

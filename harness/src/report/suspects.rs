@@ -1,5 +1,9 @@
 //! States what is known about the cause of an incident: a fault with its evidence, or the faults
 //! that were in effect.
+//!
+//! An *incident* is the first illegal result of one object, or one failure of a node. Its *window*
+//! is the period in which it must have gone wrong. *Shrinking* reruns a plan with fewer faults to
+//! find out which of them are necessary.
 
 use super::RunView;
 use super::figure::{at, listed};
@@ -13,14 +17,16 @@ const SHOWN_MAX: usize = 3;
 /// The faults that have to do with one incident, in order of their start.
 #[derive(Default)]
 pub(super) struct Suspects {
-    /// Those that evidence or an experiment shows to be the cause.
+    /// The faults that evidence or shrinking shows to be the cause.
     pub(super) proven: Vec<FaultView>,
-    /// Those that were in effect during its window.
+    /// The faults that were in effect during the incident's window.
     pub(super) candidates: Vec<FaultView>,
 }
 
 impl Suspects {
     pub(super) fn of(run: &RunView<'_>, incident: &Incident) -> Self {
+        // Overlapping repetitions of a fault are shown as one. An id that was merged into an
+        // earlier fault is not in `joined`, so it is looked up among the original faults.
         let joined = FaultView::joined(run.faults);
         let views = |ids: &[u32]| {
             let view = |id: &u32| joined.iter().chain(run.faults).find(|it| it.id == *id);
@@ -41,7 +47,9 @@ impl Suspects {
         }
     }
 
-    /// Returns the sentence about the cause of `incident`, unless it has no window.
+    /// Returns the sentence about the cause of `incident`, from the strongest knowledge that there
+    /// is: the result of shrinking, a fault with evidence, or the faults in the window. Returns
+    /// `None` if the incident was not shrunk and has no window.
     pub(super) fn sentence(&self, run: &RunView<'_>, incident: &Incident) -> Option<String> {
         let shown = Vec::from_iter(self.shown().iter().map(named));
         match &incident.necessary {

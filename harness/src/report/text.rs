@@ -21,7 +21,8 @@ use std::fmt::Write as _;
 const COLUMNS: usize = 100;
 /// The width of the label column.
 const INDENT: usize = 12;
-/// The maximum length of a word about an anomaly, from [`Brevity::ShortWords`] on.
+/// The length to which a word about an anomaly, such as a long path, is cut so that it fits on one
+/// line. It applies at [`Brevity::ShortWords`] and all briefer levels.
 const WORD_CHARS_MAX: usize = COLUMNS - INDENT - 2;
 /// The maximum number of lines of the verdict of a run.
 const LINES_MAX: usize = 30;
@@ -141,6 +142,7 @@ fn body(summary: &Summary, brevity: Brevity, limit: AnomalyLimit<'_>) -> String 
     let mut blocks = vec![wrap("", &headline)];
 
     let mut anomalies = anomaly_blocks(summary, brevity, limit);
+    // The lead is the sentence about the first anomaly. It may always take five lines.
     if let Some(lead) = summary.lead() {
         blocks.push(clip(&wrap("", lead), brevity.anomaly_lines().max(5)));
         // The sequence of events continues the lead, so the anomalies then precede the checks.
@@ -189,6 +191,8 @@ fn check_blocks(summary: &Summary, brevity: Brevity) -> Vec<String> {
     let mut blocks = Vec::new();
     let mut checks = Vec::new();
 
+    // The workloads come first, as a table or as status lines. To save space, those that simply
+    // passed may be merged into one line.
     let merges_rows = brevity >= Brevity::MergedRows && summary.rows.len() > 1;
     let (merged, rows): (Vec<&Row>, Vec<&Row>) = summary
         .rows
@@ -206,6 +210,7 @@ fn check_blocks(summary: &Summary, brevity: Brevity) -> Vec<String> {
 
     let passed_workloads = merged_rows(&merged);
     let mut shown = Vec::from_iter(&passed_workloads);
+    // A status line is shown, dropped or merged with the other undecided ones.
     let mut undecided = Vec::new();
     for line in &summary.lines {
         match line.validity {
@@ -228,11 +233,14 @@ fn check_blocks(summary: &Summary, brevity: Brevity) -> Vec<String> {
 }
 
 /// Makes a path to a node's file relative to the run directory, so that it does not displace the
-/// rest of the node's message.
+/// rest of the node's message. For example, `"/tmp/runs/7/nodes/n1/log"` becomes `"nodes/n1/log"`.
+/// Any other word is unchanged.
 fn without_run_directory(word: &str) -> String {
     let Some((directory, file)) = word.split_once("/nodes/") else {
         return word.to_owned();
     };
+    // `prefix` is the text before the first slash, such as a quote. If it ends in a letter or a
+    // digit, it is part of a relative path, which is left alone.
     match directory.split_once('/') {
         Some((prefix, path))
             if path.contains("runs/") && !prefix.ends_with(char::is_alphanumeric) =>
@@ -252,7 +260,8 @@ fn anomaly_blocks(summary: &Summary, brevity: Brevity, limit: AnomalyLimit<'_>) 
         if is_brief && number > 1 {
             paragraphs = vec![anomaly.brief.clone()];
         } else if is_brief {
-            // The details come last. The limit on lines also limits their number.
+            // The details are the last paragraphs. They are all dropped if the sentence restates
+            // them. Otherwise, as many are kept as one paragraph may have lines.
             let kept = if anomaly.is_complete {
                 0
             } else {
@@ -277,7 +286,7 @@ fn anomaly_blocks(summary: &Summary, brevity: Brevity, limit: AnomalyLimit<'_>) 
         blocks.push(anomaly_paragraph("", &text, brevity));
     }
 
-    // A single block has no blank lines.
+    // Blocks are separated by blank lines, so a brief verdict saves those by joining them.
     if is_brief {
         vec![blocks.concat()]
     } else {

@@ -12,7 +12,9 @@
 //! ```
 //!
 //! Boxes are SVG paths in milliseconds, one per lane and outcome, which the browser scales to the
-//! visible window. Labels are HTML and keep their size.
+//! visible window. Labels are HTML and keep their size. They are positioned by CSS variables in
+//! milliseconds: `--a` is an element's time, and `--t0` and `--w` are the start and the width of
+//! the visible window. `span` is the length of the whole timeline in milliseconds.
 
 use super::RunView;
 use super::anomaly::ExplainedAnomaly;
@@ -245,6 +247,7 @@ fn node_rows(run: &RunView<'_>, end: Time) -> Markup {
     }
 }
 
+/// Returns the CSS class for a node's reported `role`. `silent` means that it did not answer.
 fn class_of_role(role: &str) -> &'static str {
     match role {
         "leader" => "leads",

@@ -1,4 +1,5 @@
-//! Formats the steps of a transaction, of which an anomaly usually concerns only one or two.
+//! Formats the steps of a transaction. An anomaly usually concerns only one or two of them, namely
+//! those on the keys and elements of its [`Subject`].
 
 use super::value::{brief, brief_with};
 use crate::checks::diagnosis::Subject;

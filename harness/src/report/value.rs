@@ -30,6 +30,8 @@ pub(super) fn brief_with(value: &Value, marked: &[Value]) -> String {
     }
 }
 
+/// Formats `list` as its length, its first `marked` elements and its end, with `…` for each gap.
+/// The end is only one element if any is marked.
 fn shortened(list: &[Value], marked: &[Value]) -> String {
     let positions = (0..list.len()).filter(|position| marked.contains(&list[*position]));
     let mut shown = Vec::from_iter(positions.take(MARKED_MAX));

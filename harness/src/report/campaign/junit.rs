@@ -34,7 +34,8 @@ pub(crate) fn junit(view: &CampaignView<'_>) -> String {
     document(&totals, &format!("name=\"ordeal {name}\" {totals}"), &out)
 }
 
-/// Renders the builds, the labels of the findings, and what was not met.
+/// Renders the suite's properties: the builds that were tested, the findings, and the lines about
+/// what did not occur, such as a known finding that no run had.
 fn properties(view: &CampaignView<'_>) -> String {
     let findings = view.summary.findings();
     let findings = findings.map(|group| ("finding", view.heading(group)));

@@ -41,6 +41,7 @@ pub(crate) fn comparison(one: &ListedRun, other: &ListedRun) -> String {
     wrap_page("Comparison", &body)
 }
 
+/// The displayed values of one run, by the name of their row.
 type ComparedValues = BTreeMap<String, String>;
 
 /// The rows that a table includes.
@@ -69,6 +70,7 @@ fn rows(runs: [&ListedRun; 2], entries: &[ComparedValues; 2], shown: Shown) -> M
     }
 }
 
+/// Returns the result of each axis of `verdict`, and its counts of operations.
 fn results(verdict: &Verdict) -> ComparedValues {
     let axes = verdict.all_axes().map(|(name, axis)| {
         (
@@ -94,6 +96,8 @@ fn settings(plan: &str) -> ComparedValues {
     entries
 }
 
+/// Adds `value` to `entries` under `name`. The parts of a table, or of an array of tables, get
+/// entries of their own, such as `system.name` and `fault.01`.
 fn flatten(name: &str, value: &Value, entries: &mut ComparedValues) {
     let below = |key: &str| match name {
         "" => key.to_owned(),
@@ -107,6 +111,7 @@ fn flatten(name: &str, value: &Value, entries: &mut ComparedValues) {
         }
         Value::Array(items) if items.iter().any(Value::is_table) => {
             for (index, item) in (1..).zip(items) {
+                // A `[[fault]]` table is shown as its notation alone, without its id and times.
                 let shown = item.get("fault").filter(|fault| fault.is_str());
                 let key = below(&format!("{index:02}"));
                 flatten(&key, shown.unwrap_or(item), entries);

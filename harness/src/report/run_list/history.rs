@@ -1,4 +1,7 @@
 //! The page that follows the findings of a campaign over all the times that it ran.
+//!
+//! Each column is one execution of the campaign, and each row is one finding. A cell compares its
+//! column with a *baseline*, which is the latest earlier execution whose results are usable.
 
 use super::{encode_path, wrap_page};
 use crate::campaign::{Absence, StoredCampaign, Summary, Trend};
@@ -56,7 +59,8 @@ fn heading((path, campaign): &(String, StoredCampaign), summary: &Summary) -> Ma
     }
 }
 
-/// Describes how the campaign `summary` met one finding, compared with its `baseline`.
+/// Describes whether the campaign `summary` had the finding `symptom` on `target`: in how many
+/// runs, and whether it is new, recurring or absent compared with the `baseline`.
 fn cell(
     target: &str,
     symptom: &Signature,

@@ -1,4 +1,5 @@
-//! The status lines for coverage findings.
+//! The status lines for coverage findings, which say whether a run has tested enough. For example,
+//! a fault counts only if it is *confirmed*: there is evidence that it took effect.
 
 use super::{Essential, Note, StatusLine, Topic};
 use crate::finding::axis::Axis;
@@ -52,8 +53,8 @@ pub(super) fn coverage_line(finding: &Finding) -> Option<StatusLine> {
     })
 }
 
-/// Returns the labeled counts of crash points, if `finding` has them. They have no result, because
-/// no run can know how many points it should have tested.
+/// Returns the note that counts the tested crash points, if `finding` has them. It is a note and
+/// not a status line, because no run can know how many points it should have tested.
 pub(super) fn crash_points_note(finding: &Finding) -> Option<Note> {
     Check::CrashPoints
         .produced(finding)
@@ -70,6 +71,7 @@ struct ClassCounts {
 
 /// Formats the fault counts: `32 of 37 confirmed: 8 partitions, 7 power losses, 4 disk`.
 fn faults_text(finding: &Finding) -> String {
+    // The statistics map the name of each fault class to its counts.
     let parse = |(class, counts)| {
         Some((
             String::as_str(class),
@@ -96,6 +98,7 @@ fn faults_text(finding: &Finding) -> String {
 
     classes.retain(|(_, counts)| counts.confirmed > 0);
     classes.sort_by_key(|(_, counts)| Reverse(counts.confirmed));
+    // Names that are countable nouns get a plural: `8 partitions`, but `4 disk`.
     let each = classes.iter().map(|(class, counts)| match *class {
         "kill" | "pause" | "stop" | "partition" | "power-loss" | "crash-loop" => {
             counted(counts.confirmed, &class.replace('-', " "))

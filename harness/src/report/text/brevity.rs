@@ -2,7 +2,7 @@
 
 use ordeal_checker::verdict::Validity;
 
-/// The limit of a level that has none.
+/// The number of lines that stands for no limit.
 const UNLIMITED: usize = usize::MAX;
 
 /// How much of a verdict is left out. Each level also omits everything that the earlier ones omit,
@@ -22,12 +22,19 @@ pub(super) enum Brevity {
     NoCoverageNotes,
     /// Each workload has a status line, which is wider than a cell of the table.
     NoTable,
+    /// A check that did not fail takes at most two lines.
     TwoLinesPerCheck,
+    /// A check that did not fail takes one line.
     OneLinePerCheck,
+    /// A failed check takes at most three lines.
     ThreeLinesPerFailure,
+    /// Two anomalies are shown instead of three, with at most four lines per paragraph.
     TwoAnomalies,
+    /// One anomaly is shown, with at most three lines per paragraph.
     OneAnomaly,
+    /// A failed check takes one line.
     OneLinePerFailure,
+    /// Each paragraph about the anomaly takes one line.
     OneLinePerParagraph,
 }
 
