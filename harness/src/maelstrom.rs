@@ -7,6 +7,10 @@
 //!                                     └─ UDP, through the faults ─▶ the other adapters
 //! ```
 //!
+//! The *adapter* wraps each node's program, and carries its messages. The *hub* is the harness's
+//! end of the network. It hosts the clients, and the *services*, such as key-value stores, that
+//! Maelstrom offers to nodes.
+//!
 //! A plan has a target description whose command is the adapter, and a `[maelstrom]` table. The
 //! table selects the requests, and makes the hub the client. `docs/maelstrom.md` is the manual.
 

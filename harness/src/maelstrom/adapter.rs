@@ -1,7 +1,11 @@
 //! `ordeal maelstrom node`: runs the user's program, and connects its stdio to the network.
 //!
-//! A message waits for its delay here and is then sent, so a partition applies at its due time. If
-//! the program violates the protocol, the adapter logs why and exits, which the run reports.
+//! Messages for other nodes go to their adapters by UDP. Messages for clients and services go by
+//! TCP to the *hub*, which is the harness's end of the network.
+//!
+//! The simulated latency is spent here, before a message is sent, so a partition affects the
+//! messages that are due while it lasts. If the program violates the protocol, the adapter logs why
+//! and exits, which the run reports.
 
 use super::datagram::{self, Reassembly};
 use super::facts::{MESSAGES_FILE, MessageCounts};
@@ -54,7 +58,8 @@ pub(crate) fn run_node(command: &[String]) -> ExitCode {
     }))
 }
 
-/// Returns the exit code of the node.
+/// Starts the program, and routes its messages until it exits or the adapter gets SIGTERM. Returns
+/// the exit code for the node.
 async fn supervise(command: &[String]) -> io::Result<u8> {
     let mut stop = signal(SignalKind::terminate())?;
     let context = |action: String| move |error| io::Error::other(format!("{action}: {error}"));
@@ -104,7 +109,9 @@ async fn exit_code(child: &mut Child) -> io::Result<u8> {
 async fn join() -> io::Result<(Adapter, Lines, UnboundedReceiver<Vec<u8>>)> {
     let (received, peers) = unbounded_channel();
     let mut sockets = Vec::new();
-    // Each peer has its own buffer, because the kernel may limit one to a few hundred messages.
+    // Each peer sends to a socket of its own, because the kernel may limit a receive buffer to a
+    // few hundred messages. The hub has yet to say how many nodes there are, so the ports of all
+    // possible ones are bound, and the unused sockets are closed below.
     for peer in 1..=NODES_MAX {
         let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, PORT + peer)).await?;
         setsockopt(&socket, sockopt::RcvBufForce, &BUFFER_BYTES)
@@ -120,6 +127,7 @@ async fn join() -> io::Result<(Adapter, Lines, UnboundedReceiver<Vec<u8>>)> {
     stream.set_nodelay(true)?;
     let (reader, writer) = stream.into_split();
     let mut hub = Lines::new(Box::new(reader));
+    // The hub's first line has this node's number and the settings of the network.
     let welcome = hub.next().await.unwrap_or_default();
     let (number, network): (u16, Network) = serde_json::from_slice(&welcome)?;
 
@@ -147,6 +155,7 @@ async fn join() -> io::Result<(Adapter, Lines, UnboundedReceiver<Vec<u8>>)> {
     Ok((adapter, hub, peers))
 }
 
+/// Reassembles the datagrams from one peer's `socket`, and passes each message to `received`.
 async fn receive(socket: Arc<UdpSocket>, received: UnboundedSender<Vec<u8>>) {
     let mut buffer = vec![0; datagram::BYTES_MAX];
     let mut reassembly = Reassembly::default();
@@ -186,10 +195,12 @@ struct Adapter {
     rng: ChaCha8Rng,
     /// The delayed messages, by due time and sequence number.
     delayed: BTreeMap<(Instant, u64), Delayed>,
-    /// The last sequence number. Its upper half differs between the processes of a node.
+    /// The sequence number of the last scheduled message, by which peers reassemble its datagrams.
+    /// The upper half is the process id, so that a restarted node does not reuse a number.
     sequence: u64,
-    /// The number of greetings (`init` and `topology`) that the program has yet to answer. Messages
-    /// from peers are held back until it has, or until it sends a message to a node itself.
+    /// The number of greetings (`init` and `topology`, the first requests) that the program has yet
+    /// to answer. Messages from peers are held back until it has answered them all, or until it
+    /// sends a message to a node itself, because it may not be ready for them.
     greetings_left: usize,
     counts: MessageCounts,
     journal: Journal,
@@ -209,12 +220,7 @@ impl Adapter {
         let mut next_peer = Node::first(self.network.nodes).cycle();
 
         loop {
-            while let Some(first) = self.delayed.first_entry()
-                && first.key().0 <= Instant::now()
-            {
-                let ((_, sequence), Delayed { receiver, line }) = first.remove_entry();
-                self.deliver(sequence, receiver, line).await;
-            }
+            self.deliver_due().await;
 
             let due = self.delayed.keys().next().map(|(due, _)| *due);
             tokio::select! {
@@ -230,6 +236,16 @@ impl Adapter {
                 }
                 _ = save.tick() => self.save_counts(),
             }
+        }
+    }
+
+    /// Delivers the messages whose delay has passed, in order of their due times.
+    async fn deliver_due(&mut self) {
+        while let Some(first) = self.delayed.first_entry()
+            && first.key().0 <= Instant::now()
+        {
+            let ((_, sequence), Delayed { receiver, line }) = first.remove_entry();
+            self.deliver(sequence, receiver, line).await;
         }
     }
 
@@ -265,6 +281,8 @@ impl Adapter {
         if self.network.settings.log_net_send {
             print_error_line(format_args!("send {}", String::from_utf8_lossy(line)));
         }
+        // The greetings come from a client, so a message to a client counts as the answer to one. A
+        // message to a node shows that the program is ready for its peers.
         self.greetings_left = match receiver {
             Party::Client => self.greetings_left.saturating_sub(1),
             Party::Service => self.greetings_left,
@@ -281,7 +299,8 @@ impl Adapter {
             counts.node += 1;
         }
 
-        // Give the message an id that is unique in the cluster, unless it has one.
+        // Give the message an id, unless it has one. Ids are `ID_STRIDE` apart and offset by the
+        // node's number, so no two nodes use the same one. The field is inserted after the `{`.
         let total = counts.client + counts.service + counts.node;
         let id = total * ID_STRIDE + u64::from(self.node.0);
         let line = match envelope.id {
@@ -295,7 +314,8 @@ impl Adapter {
         Ok(())
     }
 
-    /// Handles a line from the hub.
+    /// Handles a line from the hub. Its first byte says whether it is a message from a client or
+    /// from a service. Any other line describes a protocol violation, and is returned as the error.
     fn receive(&mut self, line: &[u8]) -> Result<(), String> {
         let (tag, message) = line.split_first().ok_or("the harness sent an empty line")?;
         match *tag {
@@ -308,6 +328,8 @@ impl Adapter {
         Ok(())
     }
 
+    /// Queues `line` for `receiver`. It is due after a random latency if `is_delayed`, and
+    /// immediately otherwise.
     fn schedule(&mut self, receiver: Party, line: Vec<u8>, is_delayed: bool) {
         let delay = if is_delayed {
             self.network.delay(&mut self.rng)
@@ -332,6 +354,7 @@ impl Adapter {
         }
     }
 
+    /// Sends one datagram to `peer`, on the port at which the peer receives from this node.
     async fn transmit(&self, peer: Node, datagram: &[u8]) {
         let socket = &self.sockets[usize::from(peer.0) - 1];
         let target = (
@@ -365,6 +388,7 @@ impl Adapter {
 /// Returns the number of datagrams that this network namespace dropped at a full receive buffer.
 fn overflowed_datagrams() -> Option<u64> {
     let table = fs::read_to_string("/proc/net/snmp").ok()?;
+    // The table has two rows for UDP: the names of the counters, and then their values.
     let mut rows = table.lines().filter(|row| row.starts_with("Udp: "));
     let mut columns = rows.next()?.split(' ').zip(rows.next()?.split(' '));
     let (_, count) = columns.find(|(name, _)| *name == "RcvbufErrors")?;

@@ -1,4 +1,5 @@
-//! The checks of Maelstrom's workloads: those of the built-in ones, limited to what nodes promise.
+//! The checks of Maelstrom's workloads. Each reuses the checks of a built-in workload, but hides
+//! the events or drops the checks for which Maelstrom nodes promise less.
 
 use super::facts::{Echoes, NoDurability, WrongEcho};
 use super::settings::MaelstromWorkload as Kind;
@@ -10,18 +11,20 @@ use ordeal_workloads::check::{CheckResult, Checker, HistoryCheck, HistoryError};
 use ordeal_workloads::pairing::Pairing;
 use ordeal_workloads::workload::Workload;
 
-/// Returns the checks of `kind`. `base` is its built-in workload.
+/// Returns the checks of `kind`. `base` is the built-in workload whose checks it reuses. Only
+/// `echo` has none, and gets its own checker.
 pub(super) fn of(kind: Kind, base: Option<&dyn Workload>) -> Vec<HistoryCheck> {
     let echo = || HistoryCheck::new("echo", Axis::Consistency, || Box::<EchoChecker>::default());
     let mut checks = base.map_or_else(|| vec![echo()], Workload::checks);
     let is_checked: fn(&Event) -> bool = match kind {
-        // Reads may be stale until the end.
+        // These sets are eventually consistent, so only the final reads are checked.
         Kind::Broadcast | Kind::GSet => {
             |event| event.f != "read-set" || event.phase.as_deref() == Some("final")
         }
         // Nodes need not agree on the committed offsets.
         Kind::Kafka => |event| !matches!(&*event.f, "commit" | "committed"),
-        // The weak isolation levels do not even require that nodes replicate their writes.
+        // Durability is not checked here. `echo` stores nothing, and at the weak isolation levels,
+        // nodes need not even replicate their writes.
         Kind::Echo | Kind::TxnListAppend | Kind::TxnRwRegister => {
             checks.retain(|check| check.axis() == Axis::Consistency);
             checks.push(HistoryCheck::new("", Axis::Durability, || {
@@ -61,6 +64,7 @@ impl Checker for Filtered {
     }
 }
 
+// This checker ignores the history, and only reports that durability was not checked.
 impl Checker for NoDurability {
     fn observe(&mut self, _: usize, _: &Event) -> Result<(), HistoryError> {
         Ok(())

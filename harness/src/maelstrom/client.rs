@@ -1,4 +1,5 @@
-//! The driver of a Maelstrom target, whose clients send their requests through the hub.
+//! The driver of a Maelstrom target. Its clients send their requests through the *hub*, which is
+//! the harness's connection to all nodes.
 
 use super::hub::{Hub, Session};
 use super::link::{PORT, excerpt};
@@ -24,7 +25,8 @@ use tokio::time::{Instant, sleep, timeout};
 /// The delay after a final poll that returned nothing new.
 const POLL_DELAY: Duration = Duration::from_millis(10);
 
-/// Returns the `described` target with the hub instead of its client program.
+/// Returns the `described` target with the hub in place of the client program that its description
+/// names.
 pub(crate) fn with_hub(
     described: Parts,
     settings: &Settings,
@@ -62,7 +64,8 @@ struct WithHub {
     log_ends: LogEnds,
 }
 
-/// For each log, the offset after the highest one that a send or a poll of any client has returned.
+/// For each log of the `kafka` workload, the offset after the highest one that a send or a poll of
+/// any client has returned.
 type LogEnds = Arc<Mutex<BTreeMap<Key, u64>>>;
 
 impl NodePrograms for WithHub {
@@ -120,7 +123,8 @@ impl Driver for WithHub {
     }
 }
 
-/// A probe that reports a node as up once it has answered its greetings.
+/// A probe that reports a node as up once it has answered its first requests, `init` and, in the
+/// `broadcast` workload, `topology`.
 struct Readiness {
     hub: Arc<Hub>,
     node: Node,
@@ -136,6 +140,7 @@ impl Probe for Readiness {
     }
 }
 
+/// A client that sends its requests to one node.
 struct HubClient {
     session: Session,
     node: Node,
@@ -147,7 +152,8 @@ struct HubClient {
 }
 
 impl HubClient {
-    /// Sends one message, and stops the responder if its reply is malformed.
+    /// Sends `request` as one message, and returns its outcome. A malformed reply violates the
+    /// protocol, so the node that sent it is stopped.
     async fn exchange(&mut self, request: &Request) -> Reply {
         let hub = &self.session.hub;
         if !hub.is_ready(self.node) {
@@ -168,8 +174,14 @@ impl HubClient {
             Reply::info("MALFORMED", problem)
         });
 
-        // The final reads must poll each log up to the highest offset that any client saw.
-        let end = match (request.f, &outcome.outcome) {
+        self.record_log_end(request, &outcome);
+        outcome
+    }
+
+    /// Records the highest offset in the `reply` to a send or a poll, because the final reads must
+    /// poll each log up to the highest offset that any client saw.
+    fn record_log_end(&self, request: &Request, reply: &Reply) {
+        let end = match (request.f, &reply.outcome) {
             ("send", Outcome::Ok(offset)) => offset.as_u64().map(|offset| offset + 1),
             ("poll", Outcome::Ok(Value::Array(records))) => end_of(records),
             _ => None,
@@ -179,7 +191,6 @@ impl HubClient {
             let known = ends.entry(key).or_default();
             *known = end.max(*known);
         }
-        outcome
     }
 
     /// Polls the log `key` from its start until it reaches the highest known offset, or until the
@@ -196,7 +207,9 @@ impl HubClient {
             };
 
             let advanced = end_of(&records).filter(|reached| *reached > next);
-            // A poll that returned only earlier messages is an anomaly, which the check reports.
+            // An empty poll may come from a node that lags, so it is retried while the allowance
+            // lasts. A poll that returned only earlier records is an anomaly, which the check
+            // reports, so the reading ends there.
             let is_stuck =
                 advanced.is_none() && (!records.is_empty() || self.lag_allowance.is_zero());
             all.extend(records);

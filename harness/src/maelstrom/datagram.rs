@@ -1,4 +1,5 @@
-//! Splits a message into UDP datagrams, and joins them again. A message that lacks one is lost.
+//! Splits a message into UDP datagrams, and joins them again. If one datagram is lost, the whole
+//! message is.
 //!
 //! ```text
 //!   message number: u64 │ index: u16 │ count: u16 │ payload
@@ -9,13 +10,14 @@ use std::collections::BTreeMap;
 /// The size of the largest datagram. It is below the MTU, because lost IP fragments would fill the
 /// kernel's reassembly memory for longer than a fault lasts.
 pub(super) const BYTES_MAX: usize = 1_400;
-const HEADER: usize = 12;
+const HEADER_BYTES: usize = 12;
 /// The number of incomplete messages that are kept.
 const INCOMPLETE_MAX: usize = 1_000;
 
-/// Returns the datagrams of `message`. `number` must differ from that of the sender's other ones.
+/// Returns the datagrams of `message`. `number` identifies the message, and must be unique among
+/// those of its sender.
 pub(super) fn split(number: u64, message: &[u8]) -> Vec<Vec<u8>> {
-    let parts = message.chunks(BYTES_MAX - HEADER);
+    let parts = message.chunks(BYTES_MAX - HEADER_BYTES);
     let count = u16::try_from(parts.len()).expect("the length of a line is limited");
     let number = number.to_be_bytes();
     let count = count.to_be_bytes();
@@ -24,12 +26,14 @@ pub(super) fn split(number: u64, message: &[u8]) -> Vec<Vec<u8>> {
     (0..).zip(parts).map(datagram).collect()
 }
 
-/// The incomplete messages of one sender: their parts by number and index.
+/// The incomplete messages of one sender. Each message number maps to the payloads that have
+/// arrived, by their index.
 #[derive(Default)]
 pub(super) struct Reassembly(BTreeMap<u64, BTreeMap<u16, Vec<u8>>>);
 
 impl Reassembly {
-    /// Returns the message that `datagram` completes. One without a header is ignored.
+    /// Stores `datagram`, and returns its message if that is now complete. A datagram that is too
+    /// short for a header, such as an empty heartbeat, is ignored.
     pub(super) fn receive(&mut self, datagram: &[u8]) -> Option<Vec<u8>> {
         let (number, rest) = datagram.split_first_chunk()?;
         let (index, rest) = rest.split_first_chunk()?;
@@ -40,6 +44,7 @@ impl Reassembly {
         if parts.len() == usize::from(u16::from_be_bytes(*count)) {
             return Some(Vec::from_iter(self.0.remove(&number)?.into_values()).concat());
         }
+        // A message with a lost datagram never completes, so the lowest number is dropped.
         if self.0.len() > INCOMPLETE_MAX {
             self.0.pop_first();
         }

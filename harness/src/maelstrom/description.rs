@@ -1,4 +1,4 @@
-//! The target description of a Maelstrom test.
+//! The target description of a Maelstrom test: the equivalent of a `target.toml`, built in memory.
 
 use super::link::PORT;
 use crate::config::span::Span;
@@ -12,7 +12,9 @@ use std::time::Duration;
 /// The name of the target.
 pub(crate) const TARGET: &str = "maelstrom";
 
-/// Returns the description of a target whose nodes run `bin` behind the adapter.
+/// Returns the description of a target with `nodes` nodes. Each runs the adapter, `ordeal maelstrom
+/// node`, which starts `bin` and connects it to the network. `settle` is the time that the nodes
+/// get to converge before the final reads.
 ///
 /// The program is not copied into the run, because it may need the files next to it.
 ///
@@ -29,9 +31,10 @@ pub(crate) fn describe(bin: &Path, nodes: u32, settle: Duration) -> Result<Descr
         return Err(invalid(&"it is not executable; run `chmod +x` on it"));
     }
     let path = path.to_str().ok_or_else(|| invalid(&"it is not UTF-8"))?;
+    // Braces mark placeholders in a node's command, so literal ones are doubled.
     let path = path.replace('{', "{{").replace('}', "}}");
-    // The nodes share the machine while they start.
-    let init = Span::from_secs((9 + nodes).into());
+    // One node gets 10 s to start, and each further node adds 1 s, since they share the machine.
+    let init_timeout = Span::from_secs((9 + nodes).into());
     let no_disk = "Maelstrom nodes have no data directory";
     let description = json!({
         "name": TARGET,
@@ -41,7 +44,7 @@ pub(crate) fn describe(bin: &Path, nodes: u32, settle: Duration) -> Result<Descr
         // The hub replaces the client program, which is never started.
         "client": {"protocol": 2, "command": ["/proc/self/exe"]},
         "unsupported_faults": {"disk": no_disk, "damage": no_disk, "power-loss": no_disk},
-        "timeouts": {"restart": init, "startup": Span(init.0 * 2)},
+        "timeouts": {"restart": init_timeout, "startup": Span(init_timeout.0 * 2)},
         "settle_time": Span(settle),
     });
     Ok(serde_json::from_value(description).expect("the description has only known keys"))

@@ -19,6 +19,7 @@ pub(crate) struct MessageCounts {
     pub(super) overflowed: u64,
 }
 
+/// The messages of all nodes, compared with the number of client operations.
 #[derive(Serialize)]
 pub(super) struct Messages {
     #[serde(flatten)]
@@ -28,7 +29,8 @@ pub(super) struct Messages {
     pub(super) per_operation: f64,
 }
 
-/// The times from the acknowledgement of a value to the start of the last read that lacks it.
+/// The time that the values of a set took to become visible everywhere. For each value, it runs
+/// from the acknowledgement to the start of the last read that lacks the value.
 #[derive(Serialize)]
 pub(super) struct Stability {
     pub(super) values: u64,
@@ -58,12 +60,14 @@ pub(super) struct Unavailable {
     pub(super) error: Option<String>,
 }
 
+/// The number of replies in the `echo` workload, and of those that differ from their request.
 #[derive(Serialize)]
 pub(super) struct Echoes {
     pub(super) replies: u64,
     pub(super) wrong: usize,
 }
 
+/// A reply in the `echo` workload that differs from its request.
 #[derive(Serialize)]
 pub(super) struct WrongEcho<'a> {
     pub(super) sent: &'a Value,

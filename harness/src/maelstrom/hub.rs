@@ -1,7 +1,10 @@
-//! The harness's end of the network: the clients and the services.
+//! The hub, which is the harness's end of a Maelstrom network. It hosts the clients and the
+//! services, such as key-value stores, that nodes can use.
 //!
-//! Each adapter has one TCP connection to the hub, which faults between nodes do not affect.
-//! Messages are routed by `dest` alone, so any node can answer a client.
+//! Each node's program runs behind an *adapter*, which has one TCP connection to the hub. Faults
+//! between nodes do not affect that connection. The hub first sends a node its *greetings*: the
+//! `init` request and, in the `broadcast` workload, `topology`. Messages are routed by `dest`
+//! alone, so any node can answer a client.
 
 use super::link::{
     FROM_CLIENT, FROM_SERVICE, ID_STRIDE, Lines, Outbox, PORT, VIOLATION, address_near, excerpt,
@@ -42,7 +45,9 @@ struct State {
     /// The open request of each client.
     pending: BTreeMap<String, OpenRequest>,
     services: Services,
+    /// The number of client ids that have been issued.
     clients: u64,
+    /// The number of messages that the hub has sent, from which their ids are derived.
     messages: u64,
 }
 
@@ -126,6 +131,8 @@ impl Hub {
         }
     }
 
+    /// Handles the connection of the adapter of `node` until it closes: initializes the node, and
+    /// routes its messages meanwhile, since those include the replies to the greetings.
     async fn serve(self: Arc<Self>, node: Node, stream: TcpStream) {
         let _ = stream.set_nodelay(true);
         let (reader, writer) = stream.into_split();
@@ -159,7 +166,10 @@ impl Hub {
         self.set_ready(node, &outbox, false);
     }
 
-    /// Records the state of `node`, unless it has restarted since it connected as `outbox`.
+    /// Records whether `node` is ready, and ends the startup once all nodes are or one has exited.
+    ///
+    /// `outbox` identifies the caller's connection. If the node has restarted and connected again
+    /// since then, the state of the new connection is left as it is.
     fn set_ready(&self, node: Node, outbox: &Outbox, is_ready: bool) {
         let mut state = self.state.lock();
         if let Some(link) = state.links.get_mut(&node)
@@ -183,9 +193,10 @@ impl Hub {
         while self.state.lock().links.len() < self.network.nodes.into() {
             sleep(POLL_INTERVAL).await;
         }
+        // The adapter's first line tells it its node's number and the settings of the network.
         outbox.send(json!([node.0, self.network]).to_string().into());
 
-        // After a restart, a fault may delay the node for any time.
+        // A restarted node has no time limit, because a fault may delay it for any time.
         let is_restart = self.state.lock().has_started;
         let limit = if is_restart {
             Duration::MAX
@@ -233,16 +244,21 @@ impl Hub {
         }
 
         // A client ignores everything except the reply to its open request.
-        let open = state.pending.get(dest);
-        if open.is_some_and(|open| body["in_reply_to"] == open.msg_id)
-            && let Some(open) = state.pending.remove(dest)
-        {
+        let awaited = state.pending.get(dest);
+        let is_reply = awaited.is_some_and(|open| body["in_reply_to"] == open.msg_id);
+        if !is_reply {
+            return;
+        }
+        if let Some(open) = state.pending.remove(dest) {
             let _ = open.reply.send((via, body));
         }
     }
 }
 
 /// Parses a message to a client or a service.
+///
+/// A generated id may be an integer beyond 64 bits. The parser would round it, and distinct ids
+/// could become equal, so such a message is parsed again with those integers as strings.
 fn parse(line: &[u8]) -> serde_json::Result<Value> {
     let message: Value = serde_json::from_slice(line)?;
     let has_generated_id = message["body"]["type"] == "generate_ok";
@@ -254,8 +270,10 @@ fn parse(line: &[u8]) -> serde_json::Result<Value> {
 }
 
 impl State {
+    /// Sends a message to the adapter of `node`. `tag` says whether `src` is a client or a service.
     fn send(&mut self, node: Node, tag: u8, src: &str, dest: &str, body: &Value) {
         self.messages += 1;
+        // The hub's ids are the multiples of `ID_STRIDE`, which no adapter uses.
         let id = self.messages * ID_STRIDE;
         let src = json!(src);
         let dest = json!(dest);
@@ -266,7 +284,7 @@ impl State {
     }
 }
 
-/// A client id, which has one request open at a time.
+/// A Maelstrom client with its own id, such as `c3`. It has one open request at a time.
 pub(super) struct Session {
     pub(super) hub: Arc<Hub>,
     id: String,

@@ -15,6 +15,7 @@ const TEXT_BYTES_MAX: usize = 240;
 /// The journal in the current directory. It does not affect the verdict, so errors are ignored.
 pub(super) struct Journal(Option<File>);
 
+/// The fields of a message that a record needs.
 #[derive(Deserialize)]
 struct Message {
     src: String,
@@ -31,14 +32,11 @@ struct Body {
 impl Journal {
     /// Opens the journal, and keeps the records of the node's earlier processes.
     pub(super) fn open() -> Self {
-        drop(Path::new(JOURNAL_FILE).parent().map(fs::create_dir_all));
-        Journal(
-            File::options()
-                .append(true)
-                .create(true)
-                .open(JOURNAL_FILE)
-                .ok(),
-        )
+        if let Some(directory) = Path::new(JOURNAL_FILE).parent() {
+            drop(fs::create_dir_all(directory));
+        }
+        let file = File::options().append(true).create(true).open(JOURNAL_FILE);
+        Journal(file.ok())
     }
 
     pub(super) fn record_sent(&self, line: &[u8]) {
@@ -51,9 +49,10 @@ impl Journal {
 
     /// Records that the node has `sent` or received the message `line`.
     fn record(&self, line: &[u8], sent: bool) {
-        let (Some(mut file), Ok(Message { src, dest, body })) =
-            (self.0.as_ref(), serde_json::from_slice(line))
-        else {
+        let Some(mut file) = self.0.as_ref() else {
+            return;
+        };
+        let Ok(Message { src, dest, body }) = serde_json::from_slice(line) else {
             return;
         };
         let record = MessageRecord {

@@ -1,7 +1,9 @@
 //! Streams of lines: the TCP link between the hub and an adapter, and the pipes of a node.
 //!
-//! An adapter sends the hub the node's messages to clients and services. The hub first sends the
-//! node's number and the network as JSON. Each of its later lines starts with a tag.
+//! The *hub* is the harness's end of the network, and an *adapter* wraps one node's program. The
+//! adapter sends the hub the node's messages to clients and services. The hub first sends the
+//! node's number and the network's settings as JSON. Each of its later lines starts with a *tag*,
+//! one byte that says what the line is.
 
 use ordeal_nemesis::Node;
 use ordeal_nemesis::network::{CLIENT_ADDRESS, address};
@@ -50,9 +52,13 @@ impl Lines {
 
     /// Returns the next line without its newline, or `None` at the end. It is cancellation safe.
     pub(super) async fn next(&mut self) -> Option<Vec<u8>> {
+        // A cancelled call leaves its bytes in `self.line`, where the next call continues.
         let mut limited = (&mut self.reader).take((LINE_BYTES_MAX - self.line.len()) as u64);
         limited.read_until(b'\n', &mut self.line).await.ok()?;
-        let mut line = Some(std::mem::take(&mut self.line)).filter(|line| !line.is_empty())?;
+        let mut line = std::mem::take(&mut self.line);
+        if line.is_empty() {
+            return None;
+        }
         line.pop_if(|last| *last == b'\n');
         Some(line)
     }
@@ -66,9 +72,12 @@ impl Outbox {
     pub(super) fn new(mut writer: Box<dyn AsyncWrite + Send + Unpin>) -> Self {
         let (sender, mut receiver) = unbounded_channel::<Vec<u8>>();
         tokio::spawn(async move {
-            while let Some(line) = receiver.recv().await
-                && writer.write_all(&line).await.is_ok()
-            {}
+            while let Some(line) = receiver.recv().await {
+                let written = writer.write_all(&line).await;
+                if written.is_err() {
+                    break;
+                }
+            }
         });
         Outbox(sender)
     }
@@ -88,7 +97,7 @@ impl Outbox {
     }
 }
 
-/// Returns the start of `line`, for an error message.
+/// Returns the first 300 characters of `line`, for an error message.
 pub(super) fn excerpt(line: &str) -> String {
     match line.char_indices().nth(300) {
         Some((end, _)) => format!("{}…", &line[..end]),

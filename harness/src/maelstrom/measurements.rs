@@ -1,4 +1,5 @@
 //! Measures a Maelstrom test: its availability, its messages, and the time until values are stable.
+//! A value in a set is *stable* once no later read lacks it.
 
 use super::facts::{Availability, MessageCounts, Messages, Stability, Unavailable};
 use super::settings::Settings;
@@ -56,6 +57,7 @@ impl<'a> Measurements<'a> {
     pub(crate) fn record(&mut self, operation: &Operation) {
         let invocation = &operation.invocation;
         let workload = self.settings.workload;
+        // Only the operations outside the main phase are labeled with a phase.
         let is_in_main_phase = invocation.phase.is_none();
         if is_in_main_phase || operation.is_final() {
             self.operations += 1;
@@ -93,8 +95,9 @@ impl<'a> Measurements<'a> {
         let Some(completion) = operation.success() else {
             return;
         };
+        // `present` has the argument of an add, or else the result of a read.
         let mut present = Vec::from_iter(invocation.value.as_i64());
-        // The client sorts the elements of a read.
+        // The client has sorted the elements of a read, so a binary search can find them.
         if let Some(read) = completion.value.as_array() {
             present.extend(read.iter().filter_map(Value::as_i64));
             for (value, element) in &mut self.elements {
@@ -136,6 +139,7 @@ impl<'a> Measurements<'a> {
         let share = facts.ok as f64 / facts.invoked as f64;
         let is_low = facts.required.is_some_and(|required| share < required);
         if !is_low && facts.never_ok.is_empty() {
+            // A valid finding is reported only if the user required a share.
             let valid = Check::Availability.finding(Validity::Valid, &facts);
             return facts.required.and(Some(valid));
         }

@@ -40,6 +40,8 @@ impl Network {
         if SERVICES.contains(&id) {
             return Some(Party::Service);
         }
+        // Any other id must be `n` and a number. ordeal numbers nodes from 1, even if their ids
+        // start at `n0`. Comparing with the real id rejects spellings such as `n01`.
         let number: u16 = id.strip_prefix('n')?.parse().ok()?;
         let node = Node(number.checked_add(self.settings.ids_from_zero.into())?);
         let is_known = (1..=self.nodes).contains(&node.0) && self.settings.id(node) == id;
@@ -65,6 +67,7 @@ impl Network {
 
     /// Draws the delay of one message that involves no client.
     pub(super) fn delay(&self, rng: &mut ChaCha8Rng) -> Duration {
+        // Each distribution has a mean of 1, so the mean delay is the configured latency.
         let factor = match self.settings.latency_dist {
             Distribution::Constant => 1.0,
             Distribution::Uniform => rng.random_range(0.0..2.0),
@@ -78,6 +81,7 @@ impl Network {
 fn neighbors(topology: Topology, count: usize, index: usize) -> Vec<usize> {
     // The width of the smallest square grid that holds all nodes.
     let side = (count - 1).isqrt() + 1;
+    // In a tree with `k` children per node, the parent of `high` is `(high - 1) / k`.
     let is_edge = |low: usize, high: usize| match topology {
         Topology::Grid => {
             let is_below = high == low + side;

@@ -52,6 +52,7 @@ impl Display for Availability {
         let invoked = counted(self.invoked, "operation");
         write!(f, "{} of {invoked} succeeded", grouped(self.ok))?;
         if let Some(share) = self.required {
+            // The percentage is rounded to four decimals, to hide floating-point noise.
             write!(f, " (required: {}%)", (share * 1e6).round() / 1e4)?;
         }
         let mut never_ok = self.never_ok.iter();

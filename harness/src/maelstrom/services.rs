@@ -18,7 +18,7 @@ pub(super) const PRECONDITION_FAILED: i64 = 22;
 /// The ids of the services.
 pub(super) const SERVICES: [&str; 4] = ["lin-kv", "seq-kv", "lww-kv", "lin-tso"];
 
-/// The number of states of `seq-kv` on which a request can run.
+/// The number of recent states of `seq-kv` that are kept, and so can be read.
 const STATES: u64 = 32;
 /// The number of replicas of `lww-kv`.
 const REPLICAS: usize = 5;
@@ -36,6 +36,7 @@ enum Cas {
 /// The state of all services. Keys are JSON text.
 pub(super) struct Services {
     rng: ChaCha8Rng,
+    /// The values of `lin-kv`.
     linearizable: BTreeMap<String, Value>,
     /// The values of each key of `seq-kv` in the states that are kept, oldest first.
     sequential: BTreeMap<String, Vec<Versioned>>,
@@ -43,6 +44,7 @@ pub(super) struct Services {
     newest: u64,
     /// The number of the last state that each sender has seen.
     seen: BTreeMap<String, u64>,
+    /// The value of each key of `lww-kv` on each replica.
     replicated: BTreeMap<String, [Option<Versioned>; REPLICAS]>,
     /// The number of timestamps that `lin-tso` has issued.
     timestamps: u64,
@@ -73,31 +75,40 @@ impl Services {
             }
             "seq-kv" => self.sequential(sender, key, body),
             "lww-kv" => self.replicated(key, body),
-            _ => (body["type"] == "ts").then(|| {
-                self.timestamps += 1;
-                json!({"type": "ts_ok", "ts": self.timestamps - 1})
-            }),
+            _ => self.timestamp(body),
         }
     }
 
-    /// Tries the request on a random state that is not older than the sender's last one. If it
-    /// would change that state, runs it on the newest.
+    /// Handles a request to `lin-tso`, whose timestamps count up from 0.
+    fn timestamp(&mut self, body: &Value) -> Option<Value> {
+        if body["type"] != "ts" {
+            return None;
+        }
+        let timestamp = self.timestamps;
+        self.timestamps += 1;
+        Some(json!({"type": "ts_ok", "ts": timestamp}))
+    }
+
+    /// Handles a request to `seq-kv`.
+    ///
+    /// The request is first tried on a random state that is not older than the last one that the
+    /// sender saw. If it changes nothing there, that possibly stale reply is returned. Otherwise it
+    /// runs on the newest state, because only that one can be changed.
     fn sequential(&mut self, sender: &str, key: String, body: &Value) -> Option<Value> {
         let seen = self.seen.entry(sender.to_owned()).or_default();
         let oldest = self.newest.saturating_sub(STATES - 1);
         *seen = self.rng.random_range(oldest.max(*seen)..=self.newest);
         let versions = self.sequential.entry(key).or_default();
-        let old = versions.iter().rfind(|(state, _)| state <= seen);
-        let old = old.map(|(_, value)| value);
-        let (reply, written) = apply(old, body, Cas::MayCreate)?;
-        if written.is_none() || written.as_ref() == old {
-            return Some(reply);
+
+        let seen_version = versions.iter().rfind(|(state, _)| state <= seen);
+        let seen_value = seen_version.map(|(_, value)| value);
+        let (stale_reply, would_write) = apply(seen_value, body, Cas::MayCreate)?;
+        if would_write.is_none() || would_write.as_ref() == seen_value {
+            return Some(stale_reply);
         }
-        let (reply, written) = apply(
-            versions.last().map(|(_, value)| value),
-            body,
-            Cas::MayCreate,
-        )?;
+
+        let newest_value = versions.last().map(|(_, value)| value);
+        let (reply, written) = apply(newest_value, body, Cas::MayCreate)?;
         if let Some(value) = written {
             self.newest += 1;
             // Of the versions up to the oldest state, only the last can still be read.
@@ -109,7 +120,8 @@ impl Services {
         Some(reply)
     }
 
-    /// Runs the request on a random replica, which first receives the key from another.
+    /// Handles a request to `lww-kv` on a random replica. That replica first takes over the key's
+    /// value from another random one, if that value is newer.
     fn replicated(&mut self, key: String, body: &Value) -> Option<Value> {
         let replicas = self.replicated.entry(key).or_default();
         let [own, other] = [(); 2].map(|()| self.rng.random_range(0..REPLICAS));

@@ -96,6 +96,7 @@ impl Settings {
     }
 }
 
+/// Parses the value of `--availability`.
 fn share(text: &str) -> Result<f64, &'static str> {
     let number = if text == "total" { "1" } else { text };
     let share = number
@@ -148,11 +149,13 @@ impl MaelstromWorkload {
         self.names().1.map_or(WorkloadName::CUSTOM, parse)
     }
 
+    /// Returns true if the workload adds elements to a set and reads the set.
     pub(super) fn is_set(self) -> bool {
         matches!(self, Self::Broadcast | Self::GSet)
     }
 
-    /// Returns true if only the final reads are checked.
+    /// Returns true if the workload is eventually consistent, so that only its final reads are
+    /// checked.
     pub(crate) fn is_eventual(self) -> bool {
         self.is_set() || matches!(self, Self::GCounter | Self::PnCounter)
     }

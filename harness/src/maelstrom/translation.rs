@@ -9,7 +9,8 @@ use ordeal_workloads::Request;
 use serde::de::IgnoredAny;
 use serde_json::{Value, json};
 
-/// The error codes that promise that an operation has not happened and never will.
+/// Maelstrom's error codes that promise that an operation has not happened and never will. After
+/// any other code, such as 0 (timeout) or 13 (crash), the operation is indeterminate.
 const DEFINITE: [i64; 9] = [1, 10, 11, 12, 14, 20, 21, 22, 30];
 
 /// Returns the name of the log that `request` accesses.
@@ -77,7 +78,8 @@ pub(super) fn outcome(
     let text = reply["text"].as_str();
     let text = text.map_or_else(|| format!("error {code}"), str::to_owned);
 
-    // Maelstrom ignores the codes in these workloads, so a node may return a wrong one.
+    // Maelstrom itself ignores error codes in the `g-set` and counter workloads, so a node that
+    // passes its tests may return a wrong one. Its errors are treated as indeterminate.
     let has_unreliable_codes = workload.is_eventual() && workload != Broadcast;
     Ok(match (workload, request.f, code) {
         (LinKv, "read", KEY_DOES_NOT_EXIST) => Reply::ok(Value::Null),
@@ -91,6 +93,7 @@ pub(super) fn outcome(
 
 /// Returns the result in a successful `reply`.
 fn result(workload: MaelstromWorkload, request: &Request, reply: &Value) -> Result<Value, String> {
+    // Returns the field `name` if `is_valid` accepts it. `shape` describes a valid value.
     let field = |name: &str, is_valid: &dyn Fn(&Value) -> bool, shape: &str| {
         let value = reply.get(name).filter(|value| is_valid(value));
         value.ok_or_else(|| format!("`{name}` must be {shape}"))
@@ -158,6 +161,8 @@ fn result(workload: MaelstromWorkload, request: &Request, reply: &Value) -> Resu
 /// Returns the JSON `line` with each integer beyond 64 bits as a string, or `None` if it has none.
 /// The parser would round such ids, so that distinct ones could become equal.
 pub(super) fn quote_large_integers(line: &str) -> Option<String> {
+    // Scan for the tokens that are strings or numbers. A string is skipped as a whole, so that the
+    // digits inside it are left alone.
     let mut quoted = String::new();
     let mut rest = line;
     while let Some(start) = rest.find(|c: char| c == '"' || c == '-' || c.is_ascii_digit()) {

@@ -18,7 +18,8 @@ use std::sync::Arc;
 
 /// The key of the only counter.
 const COUNTER: Key = Key(0);
-/// The key of the probes, in workloads with several keys.
+/// The key that the harness writes and reads to probe whether the nodes serve requests, in
+/// workloads with several keys.
 const PROBE_KEY: Key = Key(1_000_000);
 
 /// Creates the workload of `settings` for `workers` clients.
@@ -35,7 +36,7 @@ pub(crate) fn load(
         unused_key: count,
         writes_max: settings.max_writes_per_key.get(),
     };
-    Box::new(Adapted {
+    Box::new(AdaptedWorkload {
         kind: settings.workload,
         steps_max: settings.max_txn_length.get(),
         base: base.map(|name| name.build_with(workers, request_settings)),
@@ -43,13 +44,15 @@ pub(crate) fn load(
     })
 }
 
-/// The values and the keys that all clients share.
+/// The source of unique values and of keys, which all clients share.
 struct Supply {
     /// The number of values that have been issued.
     values: u64,
     /// The current keys, each with its number of writes.
     keys: Vec<(Key, u16)>,
+    /// The lowest key that has never been current.
     unused_key: u64,
+    /// The number of writes after which a key is replaced.
     writes_max: u16,
 }
 
@@ -60,8 +63,9 @@ impl Supply {
         self.values - 1
     }
 
-    /// Returns a current key, with a bias that creates contention. Replaces it at its last write.
+    /// Returns a random current key. If this access is its last write, an unused key replaces it.
     fn key(&mut self, rng: &mut ChaCha8Rng, is_write: bool) -> Key {
+        // Taking the lower of two random positions favors the first keys, which creates contention.
         let [one, other] = [(); 2].map(|()| rng.random_range(0..self.keys.len()));
         let (current_key, writes) = &mut self.keys[one.min(other)];
         let key = *current_key;
@@ -76,8 +80,9 @@ impl Supply {
 }
 
 /// One of Maelstrom's workloads, as a [`Workload`].
-struct Adapted {
+struct AdaptedWorkload {
     kind: Kind,
+    /// The maximum number of steps in a transaction.
     steps_max: u16,
     /// The built-in workload whose checks apply. `echo` has none.
     base: Option<Box<dyn Workload>>,
@@ -103,14 +108,14 @@ fn write_and_read(kind: Kind, key: Key, value: u64) -> [Request; 2] {
     }
 }
 
-impl Adapted {
+impl AdaptedWorkload {
     fn read(&self, key: Key) -> Request {
         let [_, read] = write_and_read(self.kind, key, 0);
         read
     }
 }
 
-impl Workload for Adapted {
+impl Workload for AdaptedWorkload {
     fn generator(&self, seed: u64, worker: u32) -> Box<dyn Generator> {
         match &self.base {
             Some(base) if self.kind == Kind::LinKv => {
@@ -139,7 +144,8 @@ impl Workload for Adapted {
     }
 
     fn probes(&self, _: u64) -> [Request; 2] {
-        // A write to every node after the last heal would repair nodes that never retry.
+        // The probes check that the nodes serve again. Here they only read: a write might make a
+        // node send its state to the others, and so hide that it never retries a lost message.
         if self.kind.is_eventual() {
             return [(); 2].map(|()| self.read(PROBE_KEY));
         }
@@ -165,7 +171,8 @@ impl Workload for Adapted {
         checks::of(self.kind, self.base.as_deref())
     }
 
-    /// Names the checks after the Maelstrom workload. `replace` needs the built-in name.
+    /// Applies `replace` to each check, and only then names it after the Maelstrom workload,
+    /// because `replace` recognizes a check by the name of its built-in workload.
     fn checks_with(&self, replace: &dyn Fn(HistoryCheck) -> HistoryCheck) -> Vec<HistoryCheck> {
         let rename = |check: HistoryCheck| {
             HistoryCheck::new(self.kind.name(), check.axis(), move || check.start())
@@ -174,7 +181,8 @@ impl Workload for Adapted {
     }
 }
 
-/// The requests of the `register` workload, except that `lin-kv` has no `cas` of an absent key.
+/// The requests of the `register` workload for `lin-kv`. That protocol cannot express a `cas` that
+/// expects an absent key, so such a request becomes a write.
 struct RegisterRequests(Box<dyn Generator>);
 
 impl Generator for RegisterRequests {
@@ -214,32 +222,41 @@ impl Requests {
         let [write, read] = write_and_read(self.kind, key, value);
         if is_write { write } else { read }
     }
+
+    /// Extends `first`, a transaction of one step, by a random number of further steps. Steps may
+    /// share a key, so that a transaction has intermediate states.
+    fn transaction(&mut self, mut first: Request) -> Request {
+        let further_steps = self.rng.random_range(0..self.steps_max);
+        let mut steps = vec![first.value[0].take()];
+        for _ in 0..further_steps {
+            let mut next = self.access();
+            steps.push(next.value[0].take());
+        }
+        Request::keyless("txn", steps)
+    }
 }
 
 impl Generator for Requests {
     fn next_request(&mut self) -> Request {
+        // In the `kafka` workload, a poll that returned records is followed by a commit of its
+        // offset.
         if let Some((key, offset)) = self.uncommitted.take() {
             return Request::of("commit", key, offset);
         }
+
+        // Start from a plain write or read, and adjust it to the workload.
         let mut request = self.access();
         match (self.kind, request.f, request.key) {
             (Kind::GCounter, "add", _) => request.value = self.rng.random_range(0..5).into(),
             (Kind::PnCounter, "add", _) => request.value = self.rng.random_range(-5..5).into(),
+            // One poll in eight is replaced by a read of the committed offset.
             (_, "poll", Some(key)) if self.rng.random_ratio(1, 8) => {
                 return Request::of("committed", key, ());
             }
             (_, "poll", Some(key)) => {
                 request.value = self.positions.get(&key).map_or(0, |last| last + 1).into();
             }
-            // Steps may share a key, so that a transaction has intermediate states.
-            (_, "txn", _) => {
-                let more = (0..self.rng.random_range(0..self.steps_max)).map(|_| self.access());
-                let all = [request].into_iter().chain(more);
-                return Request::keyless(
-                    "txn",
-                    Vec::from_iter(all.map(|mut part| part.value[0].take())),
-                );
-            }
+            (_, "txn", _) => return self.transaction(request),
             _ => {}
         }
         request
