@@ -109,7 +109,7 @@ pub enum Follower {
 }
 
 impl MemberFault {
-    /// Returns the members that the fault removes, if any.
+    /// Returns the members that the fault removes, or `None` if it only adds nodes.
     pub fn leaving(&self) -> Option<&Targets> {
         match &self.change {
             MemberChange::Grow(_) => None,
@@ -224,6 +224,7 @@ impl FaultParameters for MemberFault {
     }
 }
 
+/// Usage examples for a parse error. The message adds the first and the last backtick.
 const SHRINK_FORM: &str = "shrink n2` or `shrink leader` or `shrink n2: isolated";
 
 /// Parses the members to remove. Rejects `all`, because at least one member must remain.

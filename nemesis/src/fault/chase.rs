@@ -31,8 +31,8 @@ use crate::{
     trigger::events::Occurrence,
 };
 
-/// The longest time for which a new leader stays connected, as a multiple of the one-way packet
-/// delay. That is enough to replicate and commit its first entry.
+/// The longest grace period, for which a new leader stays connected, as a multiple of the one-way
+/// packet delay. Two round trips are enough to replicate and commit its first entry.
 const GRACE_DELAYS: u32 = 4;
 
 /// A fault that isolates several leaders in a row.
@@ -44,6 +44,7 @@ pub struct Chase {
     pub shaping: Option<Shaping>,
 }
 
+/// Usage examples for a parse error. The message adds the first and the last backtick.
 const FORM: &str = "chase 3` (1 to 1000 leaders) or `chase 4: delay 20ms";
 
 impl fmt::Display for Chase {
@@ -75,6 +76,7 @@ impl FaultParameters for Chase {
     }
 }
 
+/// Runs the chase, with the fault's packet effects applied to the whole group meanwhile.
 pub(super) fn inject(pending: Injection<'_, Pending>, fault: &Chase) -> FaultResult {
     let context = pending.context;
     let network = context.network()?;
@@ -114,6 +116,8 @@ fn isolate_in_turn(
     let mut first_round_ns = None;
     let mut round = 1;
     let active = loop {
+        // Start watching for the next leader before isolating this one, so that no election is
+        // missed.
         let others = &context.original_members() - &BTreeSet::from([leader]);
         let new_leader = traps.arm(context.id(), &Occurrence::NewLeader, 1, &others);
 
@@ -128,11 +132,12 @@ fn isolate_in_turn(
         let (announced, partition) = installed?;
         partitions.current = Some((partition, grudge));
 
-        // All rounds share one window.
+        // The rounds are reported as one fault, which has been active since the first of them.
         let start_ns = *first_round_ns.get_or_insert_with(|| context.now_ns());
         let mut active = announced.activate_since(start_ns);
 
-        // Steps continue once the fault is confirmed, so only the last round confirms it.
+        // Wait for the next leader. A scenario moves on to its next step once a fault is confirmed,
+        // so only the last round confirms it.
         let deadline = Instant::now() + context.driver.timeouts.leader;
         let elected = await_trap(context, &new_leader, deadline);
         let is_last_round = elected.is_none() || round == fault.leaders;
@@ -143,6 +148,7 @@ fn isolate_in_turn(
             active.confirm(&Confirmation::Cut(dropped));
         }
 
+        // A random grace period varies how far the new leader's first entries spread.
         if let Some(elected) = elected {
             leader = elected.node;
             context.wait_for(grace_max.mul_f64(rng.random()));

@@ -36,6 +36,7 @@ const NS_PER_MS: i64 = 1_000_000;
 const OFFSET_MS_MAX: i64 = 315_360_000_000;
 /// The accepted clock rates, 0.01 to 100, in millionths.
 const RATE_RANGE: std::ops::RangeInclusive<u32> = 10_000..=100_000_000;
+/// The longest time between two switches of a strobing clock.
 const PERIOD_MS_MAX: i64 = 60_000;
 
 impl fmt::Display for ClockFault {
@@ -44,6 +45,8 @@ impl fmt::Display for ClockFault {
     }
 }
 
+// The `_FORM` constants are usage examples for parse errors. The message adds the first and the
+// last backtick.
 const CLOCK_FORM: &str = "clock n1: +288s` or `clock leader: -11ms` or `clock all: rate 1.05` or \
                           `clock n1: strobe +200ms every 10ms";
 

@@ -1,4 +1,5 @@
-//! Faults that a target declares.
+//! The notation of faults that a target defines in its `target.toml`: custom faults, which run its
+//! own commands, and version changes, which switch between an older and a newer start command.
 //!
 //! | notation | effect | healing |
 //! |---|---|---|
@@ -29,7 +30,7 @@ pub struct CustomFault {
     pub may_stop: bool,
 }
 
-/// A fault that moves nodes between the two commands of their role.
+/// A fault that restarts nodes with the newer or the older version of their program.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct VersionChange {
     /// The nodes to restart.
@@ -49,11 +50,11 @@ impl FaultParameters for CustomFault {
     fn read(_: &str, rest: &str) -> Result<Self, NotationError> {
         const FORM: &str = "custom NAME n1` or `custom NAME leader";
         let (name, rest) = rest.split_once(' ').ok_or(NotationError::Form(FORM))?;
-        let nodes = rest.strip_suffix(": may-stop");
+        let without_suffix = rest.strip_suffix(": may-stop");
         Ok(Self {
             name: name.to_owned(),
-            targets: targets(nodes.unwrap_or(rest).trim(), FORM)?,
-            may_stop: nodes.is_some(),
+            targets: targets(without_suffix.unwrap_or(rest).trim(), FORM)?,
+            may_stop: without_suffix.is_some(),
         })
     }
 

@@ -89,6 +89,8 @@ impl fmt::Display for DamageFault {
     }
 }
 
+// The `_FORM` constants are usage examples for parse errors. The message adds the first and the
+// last backtick.
 const POWER_LOSS_FORM: &str =
     "power-loss n1 n2` or `power-loss leader: some` or `power-loss all: torn";
 
@@ -130,6 +132,7 @@ impl FaultParameters for DiskFault {
     }
 
     fn hits_processes(&self) -> bool {
+        // A node that notices a disk error may exit, so such a fault can stop its process.
         self.ailment.is_detectable()
     }
 }

@@ -1,5 +1,5 @@
 //! The `gate` fault, which holds all messages on some links while their connections stay open. It
-//! is confirmed once it holds a message.
+//! is confirmed once it holds a message. Only the switch, ordeal's user-space network, has gates.
 
 use std::{collections::BTreeSet, fmt, time::Duration};
 
@@ -17,8 +17,10 @@ use crate::{
     text::{counted, joined},
 };
 
+/// Usage examples for a parse error. The message adds the first and the last backtick.
 const FORM: &str = "gate n1` or `gate n1 -> n2 n3` or `gate n1 -> n2, n3";
-/// The interval between checks for the first message. No step depends on it.
+/// The interval between checks for the first held message. It can be long, because the steps of a
+/// scenario do not wait for a gate's confirmation.
 const POLL_INTERVAL: Duration = Duration::from_millis(30);
 
 /// A fault that holds messages until it is healed, or until steps release them.
@@ -54,10 +56,13 @@ impl FaultParameters for Gate {
     fn validate(&self, count: u16) -> Result<(), InvalidFault> {
         // The result does not depend on the leader or the seed.
         let mut all = self.links.iter();
+        // Whether a link has any edges depends on neither the leader nor the seed, so n1 and 0 are
+        // placeholders.
         all.try_for_each(|links| validate_edges(links.edges(count, Some(Node(1)), 0)))
     }
 }
 
+/// Closes the gate on the fault's links, and opens it after the fault's duration.
 pub(super) fn inject(pending: Injection<'_, Pending>, fault: &Gate) -> FaultResult {
     let context = pending.context;
     let gates = context.network()?.gates();
@@ -67,8 +72,8 @@ pub(super) fn inject(pending: Injection<'_, Pending>, fault: &Gate) -> FaultResu
         edges.extend(pending.targets.edges(links)?);
     }
 
-    // Count all messages except those that have already passed. One that an earlier gate still
-    // holds would have been delivered without this gate.
+    // The backend's counters include the messages of earlier gates. Subtract only those that were
+    // delivered: a message that an earlier gate still holds is now held by this gate too.
     let passed = gates.arrived(&edges).saturating_sub(gates.waiting(&edges));
     let confirmation = || {
         let messages = gates.arrived(&edges) - passed;
@@ -76,7 +81,8 @@ pub(super) fn inject(pending: Injection<'_, Pending>, fault: &Gate) -> FaultResu
         (messages > 0).then_some(Confirmation::Gated { edges, messages })
     };
 
-    // The gate is closed first, because steps take the `injecting` event to mean that it is.
+    // The gate is closed before the fault is announced, because a scenario continues as soon as it
+    // sees the announcement, and relies on the gate from then on.
     gates.close(context.id(), &edges);
     let action = format!("hold the messages on {}", counted(edges.len(), "edge"));
     let nodes = nodes_on(edges.iter().copied());

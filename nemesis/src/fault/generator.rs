@@ -1,5 +1,8 @@
-//! Fault generators. Each produces random faults of one kind and defines when they may be
-//! scheduled. The generators of each family are in `fault/FAMILY/generators.rs`.
+//! Fault generators, from which the planner builds a random schedule before a run. Each produces
+//! faults of one kind, such as kills of the leader, and defines when they may be scheduled.
+//!
+//! A *process fault* is one that may kill or stop a node's process. The generators of each family
+//! of faults are in `fault/FAMILY/generators.rs`.
 
 mod draw;
 mod strength;
@@ -41,6 +44,7 @@ pub(crate) enum BlastRadius {
     /// Some of the nodes whose disks may be damaged and that no other process fault affects.
     Expendable,
     /// Some of the nodes whose fsyncs may be made to fail and that no other process fault affects.
+    /// A node may exit when its fsync fails.
     Unsyncable,
     /// Any node, so the fault must not overlap another process fault.
     AnyNode,
@@ -55,14 +59,15 @@ pub(crate) enum DurationRule {
     /// A random duration, raised to the time that a killed node needs to start serving again, but
     /// never beyond the plan's maximum fault duration.
     UntilServing,
-    /// A random duration. If the planner aims the next fault at the new leader, it is raised to
-    /// leave time for that leader's election.
+    /// A random duration. If the planner follows this fault with one on the next leader, the
+    /// duration is raised to leave time for that leader's election.
     UntilNewLeader,
     /// The whole run. A lying fsync matters only if it is active when the power is lost.
     Throughout,
 }
 
 impl Generator {
+    /// Returns a generator for clusters of any size, whose faults have a random duration.
     pub(crate) const fn new(
         class: FaultKind,
         blast_radius: BlastRadius,
@@ -98,21 +103,34 @@ impl Generator {
 
     /// Returns true if a fault of this kind may be scheduled in the cluster state `view`.
     pub(crate) fn is_possible(&self, view: &ClusterView) -> bool {
-        let is_class_allowed = match self.class {
-            _ if view.has_damaged_node && !self.is_damage_safe => false,
+        // A damaged node must be able to get its lost data back from its peers.
+        if view.has_damaged_node && !self.is_damage_safe {
+            return false;
+        }
+        self.is_class_allowed(view) && self.has_nodes_to_hit(view)
+    }
+
+    /// Returns false if the fault would overlap an earlier clock fault or membership change, or
+    /// would damage a disk while other nodes may still lack its data.
+    fn is_class_allowed(&self, view: &ClusterView) -> bool {
+        match self.class {
             FaultKind::Clock => view.clocks_are_correct,
             FaultKind::Membership => view.has_original_members,
             FaultKind::Damage => view.all_caught_up,
             _ => true,
-        };
-        let has_candidate = |among: &[Node]| view.budget > 0 && !among.is_empty();
-        is_class_allowed
-            && match self.blast_radius {
-                BlastRadius::NoNodes => true,
-                BlastRadius::Some => has_candidate(&view.nodes),
-                BlastRadius::Expendable => has_candidate(&view.among(&view.expendable)),
-                BlastRadius::Unsyncable => has_candidate(&view.among(&view.unsyncable)),
-                BlastRadius::AnyNode => view.all_available,
-            }
+        }
+    }
+
+    /// Returns true if the nodes that the blast radius calls for may be taken down now.
+    fn has_nodes_to_hit(&self, view: &ClusterView) -> bool {
+        // The budget is the number of further nodes that may be down at the same time.
+        let has_candidate = |nodes: &[Node]| view.budget > 0 && !nodes.is_empty();
+        match self.blast_radius {
+            BlastRadius::NoNodes => true,
+            BlastRadius::Some => has_candidate(&view.nodes),
+            BlastRadius::Expendable => has_candidate(&view.among(&view.expendable)),
+            BlastRadius::Unsyncable => has_candidate(&view.among(&view.unsyncable)),
+            BlastRadius::AnyNode => view.all_available,
+        }
     }
 }

@@ -1,7 +1,8 @@
 //! The `hold` fault, which delivers the packets of some TCP connections late while all others flow.
 //!
-//! It keeps both directions, including FIN and RST, so a message can arrive after its sender has
-//! given up on it. Retransmissions are dropped.
+//! It holds both directions, including FIN and RST, so a message can arrive after its sender has
+//! given up on it. Retransmissions are dropped. The fault is a *tap*: a filter that the switch,
+//! ordeal's user-space network, calls for every packet.
 
 use std::{
     collections::BTreeSet,
@@ -27,7 +28,8 @@ use crate::{
 
 /// The number of packets that one fault keeps. Later ones are dropped, and TCP resends them.
 const PACKETS_MAX: usize = 10_000;
-/// The seed selects the first connection by skipping up to this many messages.
+/// The bound on the number of messages that pass before the first connection is selected. The seed
+/// picks that number, so that different runs hold different connections.
 const SKIPPED_MAX: u64 = 8;
 
 /// A fault that holds TCP connections until it is healed.
@@ -39,6 +41,7 @@ pub struct Hold {
     pub connections: u16,
 }
 
+/// Usage examples for a parse error. The message adds the first and the last backtick.
 const FORM: &str = "hold leader` or `hold n1 -> n2: 3` (1 to 1000 connections) or `hold n1 n2";
 
 impl fmt::Display for Hold {
@@ -68,11 +71,13 @@ impl FaultParameters for Hold {
     }
 
     fn validate(&self, count: u16) -> Result<(), InvalidFault> {
-        // The result does not depend on the leader or the seed.
+        // Whether the scope has any edges depends on neither the leader nor the seed, so n1 and 0
+        // are placeholders.
         validate_edges(self.scope.edges(count, Some(Node(1)), 0))
     }
 }
 
+/// The tap that selects up to `connections_max` connections on `edges`, and keeps their packets.
 #[derive(Debug)]
 struct HoldTap {
     edges: BTreeSet<Edge>,
@@ -92,6 +97,7 @@ struct PacketIdentity {
     payload_bytes: usize,
 }
 
+/// The connections that a tap has selected, and their packets.
 #[derive(Debug, Default)]
 struct HeldPackets {
     /// The number of messages that still pass before a connection is selected.
@@ -100,6 +106,7 @@ struct HeldPackets {
     connections: BTreeSet<Flow>,
     /// The packets that have been held, including those that were released.
     seen: BTreeSet<PacketIdentity>,
+    /// The packets that still await delivery, in the order of their arrival.
     packets: Vec<(Edge, Vec<u8>)>,
 }
 
@@ -132,6 +139,7 @@ impl Tap for HoldTap {
             header,
             payload_bytes: segment.payload,
         };
+        // Keep one copy of each packet. A retransmission is withheld without being kept.
         if held.seen.len() < PACKETS_MAX && !held.seen.contains(&identity) {
             held.seen.insert(identity);
             held.packets.push((edge, segment.bytes.to_vec()));
@@ -155,6 +163,7 @@ impl HoldTap {
     }
 }
 
+/// Installs the tap, and removes it after the fault's duration, which delivers the held packets.
 pub(super) fn inject(pending: Injection<'_, Pending>, fault: &Hold) -> FaultResult {
     let context = pending.context;
     let network = context.network()?;
@@ -181,6 +190,7 @@ pub(super) fn inject(pending: Injection<'_, Pending>, fault: &Hold) -> FaultResu
     let mut active = announced.activate();
     let senders = senders(&edges);
     while tap.confirmation().is_none() {
+        // Nodes that other faults keep down send nothing, so the duration starts again.
         active.timer.postpone_if_down(&senders);
         if active.timer.is_over() {
             break;

@@ -1,19 +1,19 @@
 //! The parts that all faults share, from waiting for a trigger to the final report.
 //!
-//! [`execute`] runs one fault. It resolves the targets, waits for the trigger if there is one, and
-//! calls the function in the fault's row of the table in `fault.rs`. That function gets an
-//! [`Injection`], and takes it through its phases.
+//! [`execute`] runs one fault. It resolves the targets, waits for the trigger (an event such as a
+//! disk operation) if there is one, and calls the function in the fault's row of the table in
+//! `fault.rs`. That function gets an [`Injection`], and takes it through its phases.
 //!
-//! | type | owns |
+//! | type | responsibility |
 //! |---|---|
-//! | [`FaultContext`] | nothing that changes: the backends, the planned fault, and its seeds |
-//! | `ResolvedTargets` | the nodes that words such as `leader` stand for |
+//! | [`FaultContext`] | read-only access to the backends, the planned fault, and its seeds |
+//! | `ResolvedTargets` | the nodes that words such as `leader` refer to |
 //! | [`HealTimer`] | the time at which to heal |
 //! | `Recorder` | the content of the fault's events and of its [`FaultReport`] |
-//! | `ExactTrigger` | the trap that holds a node until the fault is active |
+//! | `ExactTrigger` | blocking a node at its trigger until the fault is active |
 //! | [`Injection`] | the order of the phases: pending, announced, active, healing |
 //! | [`Restarter`] | the restart of nodes during a heal |
-//! | [`stimulus::StimulusSchedule`] | the times at which an idle node is made to hit the fault |
+//! | [`stimulus::StimulusSchedule`] | when to provoke an idle node, so that the fault affects it |
 
 mod context;
 mod driver;

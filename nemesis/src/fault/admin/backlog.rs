@@ -1,22 +1,24 @@
-//! Decides when a leader's report of the members includes all earlier commands.
+//! Decides when a leader's list of members can be trusted to reflect all earlier commands.
+//!
+//! Some targets report a membership change only once they have applied its log entry. A leader
+//! with unapplied entries, its *backlog*, may therefore still list the members from before it.
 
 use std::time::{Duration, Instant};
 
 use crate::{backend::NodeStatus, node::Node};
 
-/// The number of commits that fit into an election timeout.
+/// The number of commits that a working leader is assumed to manage within one election timeout.
 const COMMITS_PER_ELECTION: u32 = 10;
 
-/// The entries that a leader's log had when its status was first read in its term.
-///
-/// Some targets report a membership change only once they have applied it. Until the backlog is
-/// applied, it may therefore hide a change from an earlier command.
+/// Tracks the entries that a leader's log had when its status was first read in its term.
 pub(super) struct Backlog {
+    /// The end of the current leader's backlog, or `None` before the first status.
     end: Option<LogEnd>,
     /// The time without a new entry after which a leader counts as idle.
     idle_after: Duration,
 }
 
+/// The last index of a leader's log, at the time `seen` when its status was first read in `term`.
 struct LogEnd {
     leader: Node,
     term: u64,
@@ -34,8 +36,9 @@ impl Backlog {
 
     /// Returns true if `leader` has applied its backlog, or does not report its applied index.
     ///
-    /// Some targets report only their applied entries, so a new leader seems to have no backlog.
-    /// It must therefore also apply a later entry, or stay idle.
+    /// Some targets report their applied index as the end of their log, so a new leader seems to
+    /// have no backlog even if it has one. Reaching the recorded end is therefore not enough: the
+    /// leader must also apply a later entry, or apply nothing more for `idle_after`.
     pub(super) fn is_applied(&mut self, leader: Node, status: &NodeStatus, now: Instant) -> bool {
         let term = status.term;
         let is_outdated = |end: &LogEnd| end.leader != leader || end.term != term;
@@ -50,7 +53,8 @@ impl Backlog {
         });
 
         let is_idle = status.applied == end.index && now >= end.seen + self.idle_after;
-        status.applied == 0 || status.applied > end.index || is_idle
+        let is_unreported = status.applied == 0;
+        is_unreported || status.applied > end.index || is_idle
     }
 }
 

@@ -1,4 +1,8 @@
-//! Random generators for membership changes and other admin commands.
+//! Generators of random membership changes and other admin commands, for the planner's schedules.
+//!
+//! Each generator has a function that builds a fault from `draw`, the source of random choices,
+//! and a [`BlastRadius`]: the nodes that the fault may take out of service. A *spare* is a node
+//! that is numbered above the cluster size, and is not a member until a fault adds it.
 
 use std::collections::BTreeSet;
 
@@ -13,6 +17,7 @@ use crate::{
     node::{NODES_MAX, Node},
 };
 
+/// Adds one or two spares. The cluster must be below the size limit, so that a spare exists.
 pub(crate) const GROW: Generator = Generator {
     nodes_max: NODES_MAX - 1,
     ..membership_generator(BlastRadius::NoNodes, |draw| {
@@ -23,6 +28,7 @@ pub(crate) const GROW: Generator = Generator {
     })
 };
 
+/// Removes up to a minority of the members.
 pub(crate) const SHRINK: Generator = membership_generator(BlastRadius::Some, |draw| {
     change(MemberChange::Shrink(draw.some()), CommandTarget::Leader)
 })
@@ -49,6 +55,7 @@ pub(crate) const SHRINK_ISOLATED: Generator = membership_generator(BlastRadius::
 })
 .at_least(2);
 
+/// Replaces one random member with a spare.
 pub(crate) const REPLACE: Generator = Generator {
     nodes_max: NODES_MAX - 1,
     ..membership_generator(BlastRadius::Some, |draw| {
@@ -93,6 +100,7 @@ const fn command_generator(draw: fn(&mut Draw<'_>) -> ActionSpec) -> Generator {
     Generator::new(FaultKind::Admin, BlastRadius::NoNodes, draw)
 }
 
+/// Returns the first [`SPARES`] nodes above the cluster size, as far as the size limit allows.
 fn spares(draw: &Draw<'_>) -> BTreeSet<Node> {
     let all = Node::first(NODES_MAX).skip(usize::from(draw.view.count));
     all.take(SPARES).collect()

@@ -1,6 +1,8 @@
 //! Finds the leader of a fault's replication group through the admin interface.
 //!
-//! The observer's view can be stale, so a node counts as the leader only if its own status agrees.
+//! The observer, which polls the nodes in the background, names a leader. That information can be
+//! stale, so the node counts as the leader only if a fresh request for its status (`standing`)
+//! agrees.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -27,7 +29,8 @@ pub(super) struct Leader {
 }
 
 impl<'a> Group<'a> {
-    /// Skips the fault if the target has no admin interface.
+    /// Returns the group of the fault in `context`. Skips the fault if the target has no admin
+    /// interface.
     pub(super) fn new(context: FaultContext<'a>) -> Result<Self, Abort> {
         let admin = context.admin()?;
         Ok(Self { context, admin })

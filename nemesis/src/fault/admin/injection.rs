@@ -1,8 +1,8 @@
 //! Injection of admin commands that need no healing. A snapshot or a compaction is confirmed by a
 //! change in the node's log indexes. The other commands are in `leadership.rs`.
 //!
-//! The fault's window still lasts for the planned duration, because clients see the effects of a
-//! command after the node has accepted it.
+//! Such a fault still counts as active for its planned duration, because clients see the effects
+//! of a command only after the node has accepted it.
 
 use super::{AdminFault, leadership};
 use crate::{
@@ -13,6 +13,7 @@ use crate::{
     text::{joined, spaced},
 };
 
+/// Sends the command that `fault` describes, and checks its effect.
 pub(crate) fn inject(pending: Injection<'_, Pending>, fault: &AdminFault) -> FaultResult {
     match fault {
         AdminFault::Transfer { to, asked } => leadership::transfer(pending, *to, *asked),
@@ -39,6 +40,7 @@ fn compact_logs(pending: Injection<'_, Pending>, mut commands: Vec<AdminCommand>
     let reports_logs = results.done.iter().any(LogChange::has_indexes);
     let is_only_snapshot = commands == [AdminCommand::Snapshot];
     let effect = if reports_logs && is_only_snapshot && had_nothing_to_snapshot(&results) {
+        // The command worked but had nothing to do, which is not a failure of the target.
         active.record_needless();
         FaultEffect::NoEffect("the latest snapshot already covered every applied entry".to_owned())
     } else if reports_logs || !results.errors.is_empty() {
@@ -74,6 +76,7 @@ impl LogChange {
     }
 }
 
+/// Sends `commands` to `node`, and reads its status before and after them.
 fn compact_log(
     admin: &dyn Admin,
     node: Node,
@@ -101,6 +104,8 @@ fn had_nothing_to_snapshot(results: &NodeResults<LogChange, AdminError>) -> bool
     results.errors.is_empty() && results.done.iter().all(was_idle)
 }
 
+/// Returns the fault's effect. It is confirmed if an index changed and no command failed. It had no
+/// effect if no index changed and every error was a clear rejection. Otherwise it is indeterminate.
 fn log_effect(results: NodeResults<LogChange, AdminError>) -> FaultEffect {
     let NodeResults { done: logs, errors } = results;
     let has_moved = logs.iter().any(LogChange::has_moved);

@@ -33,6 +33,7 @@ pub(super) fn send_to_isolated_leader(
     let action = format!("isolate {leader} and send it `{command}`");
     let nodes = nodes_on(grudge.edges());
     let announced = pending.announce_with_edges(nodes, grudge.edges().collect(), &action);
+    // After `NetworkError::Half`, a part of the partition is still installed.
     let partition = network.cut(&grudge).map_err(|error| Abort {
         healed: !matches!(error, NetworkError::Half { .. }),
         ..Abort::failed(format!("failed to install the partition: {error}"))
@@ -43,8 +44,8 @@ pub(super) fn send_to_isolated_leader(
     let changes_members = matches!(command, AdminCommand::Change(_));
     if changes_members && reply.is_ok() {
         // Act like an operator who sees a change hang, and try to revert it. A correct leader
-        // rejects this. The response is no evidence about the fault, and healing requests the same
-        // membership.
+        // rejects a second change while the first is pending. The response is ignored: it is no
+        // evidence about the fault, and healing requests the original members anyway.
         let _ = admin.order(leader, &AdminCommand::Change(context.original_members()));
     }
 
@@ -54,6 +55,7 @@ pub(super) fn send_to_isolated_leader(
     let mut restored = Ok(None);
     if changes_members {
         let reconfigurer = Reconfigurer::new(context, admin);
+        // Only the isolated leader can have the change in its log without reporting it yet.
         restored = reconfigurer.restore(&|node| node == leader).map(Some);
     }
     let RemovedPartition { dropped, healed } = removed.map_err(|abort| Abort {

@@ -19,6 +19,7 @@ use crate::{
     proof::{Confirmation, FaultEffect},
 };
 
+/// Asks the leader to hand its leadership to the follower `to`.
 pub(super) fn transfer(
     pending: Injection<'_, Pending>,
     to: Follower,
@@ -51,6 +52,7 @@ pub(super) fn transfer(
     Ok(request.run(announced, &leader))
 }
 
+/// Asks `follower` to start an election.
 pub(super) fn campaign(pending: Injection<'_, Pending>, follower: Follower) -> FaultResult {
     let group = Group::new(pending.context)?;
     let leader = group.await_leader(&pending.timer)?;
@@ -69,6 +71,7 @@ pub(super) fn campaign(pending: Injection<'_, Pending>, follower: Follower) -> F
     Ok(request.run(announced, &leader))
 }
 
+/// Asks the leader to step down. Any node may win the election that follows.
 pub(super) fn step_down(pending: Injection<'_, Pending>) -> FaultResult {
     let group = Group::new(pending.context)?;
     let leader = group.await_leader(&pending.timer)?;
@@ -130,7 +133,8 @@ struct TermChange<'a> {
 impl TermChange<'_> {
     /// Sends the command, waits for the successor of `leader`, and lets the fault's duration pass.
     fn run(&self, announced: Injection<'_, Announced>, leader: &Leader) -> Outcome {
-        // A node that has just restarted rejects commands while it replays its log.
+        // A node that has just restarted rejects commands while it replays its log, so repeat a
+        // rejected command.
         let mut before = Leadership::from(leader);
         let mut reply = self.send();
         while is_rejection(&reply) && !announced.timer.is_overdue() {
@@ -154,7 +158,8 @@ impl TermChange<'_> {
         self.group.admin.order(self.recipient, &self.command)
     }
 
-    /// Waits for a leader of a higher term than `before`, now that the command has got `reply`.
+    /// Waits for a leader of a higher term than `before`, and returns the fault's effect. `reply`
+    /// is the recipient's response to the command.
     ///
     /// A candidate may lose its election, so for `campaign` it is enough that the node entered a
     /// higher term in response to the command.
@@ -228,6 +233,7 @@ impl TermChange<'_> {
     }
 }
 
+/// Returns true if the node clearly rejected the command, as opposed to not responding.
 fn is_rejection(reply: &Reply) -> bool {
     reply.as_ref().is_err_and(AdminError::is_refusal)
 }

@@ -18,6 +18,7 @@ use crate::{
     text::spaced,
 };
 
+/// Changes the voters as `fault` describes, and restores the original members after its duration.
 pub(crate) fn inject(pending: Injection<'_, Pending>, fault: &MemberFault) -> FaultResult {
     let context = pending.context;
     let group = Group::new(context)?;
@@ -57,10 +58,14 @@ pub(crate) fn inject(pending: Injection<'_, Pending>, fault: &MemberFault) -> Fa
         active.confirm(&proof(during.clone(), None));
     }
 
-    // A removed node cannot serve before it is a member again, so the window includes the heal.
+    // If the change may have begun but was not seen to commit, any node may have it in its log
+    // without reporting it yet. `restore` then waits until the leader has applied its log.
     let mut healing = active.await_healing();
     let is_pending = change.as_ref().is_err_and(|error| error.may_have_begun);
     let restored = reconfigurer.restore(&|_| is_pending);
+
+    // A removed node cannot serve until it is a member again, so the fault's recorded active time
+    // includes the heal.
     healing.extend_window();
 
     let healed = restored.is_ok();

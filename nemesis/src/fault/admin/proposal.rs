@@ -18,10 +18,12 @@ use crate::{
     sync::lock,
 };
 
+/// Usage examples for a parse error. The message adds the first and the last backtick.
 const FORM: &str = "propose n1: remove n2` or `propose n1: change n1 n2` or `propose n1: \
                     add-learner n2` or `propose n1: promote n2";
 
-/// Held while a proposal is undone. Those that heal together would otherwise repeat each command.
+/// The lock that a proposal holds while it restores the original members. Without it, proposals
+/// that heal at the same time would each send the same commands.
 static RESTORING: Mutex<()> = Mutex::new(());
 
 /// A membership command that is sent once.
@@ -62,10 +64,12 @@ impl FaultParameters for Proposal {
     }
 
     fn validate(&self, count: u16) -> Result<(), InvalidFault> {
+        // A single node has no membership to change, and nodes are numbered from 1.
         InvalidFault::no_op_unless(count > 1 && !self.named().contains(&Node(0)))
     }
 }
 
+/// Sends the command once, and restores the original members after the fault's duration.
 pub(crate) fn inject(pending: Injection<'_, Pending>, fault: &Proposal) -> FaultResult {
     let context = pending.context;
     let Proposal { recipient, command } = fault;
@@ -83,14 +87,18 @@ pub(crate) fn inject(pending: Injection<'_, Pending>, fault: &Proposal) -> Fault
     };
     active.confirm_if_installed(&effect);
 
-    // The wait for the lock counts toward the timeout.
     let mut healing = active.await_healing();
+
+    // The timeout for restoring starts here, so that it includes the wait for the lock.
     let start = Instant::now();
     let _restoring = lock(&RESTORING);
 
-    // A command of several parts may have been rejected after the first, so any node may hide a
-    // change.
-    let restored = Reconfigurer::new(context, admin).restore_since(start, &|_| true);
+    // A target may execute the command in several parts, and reject it after the first. Whatever
+    // the response was, any node may thus have a change in its log that it does not report yet.
+    let may_hide_change = |_: Node| true;
+    let restored = Reconfigurer::new(context, admin).restore_since(start, &may_hide_change);
+
+    // The members may differ until they are restored, so the fault counts as active until now.
     healing.extend_window();
     restored.map_err(Abort::unhealed)?;
     Ok(Outcome::healed(effect))

@@ -32,8 +32,9 @@ pub(super) struct UncommittedChange {
     pub(super) reason: String,
 }
 
-/// A function that returns true if a node's log may have a change that nothing has seen take
-/// effect. As a leader, such a node is trusted only after it has applied its [`Backlog`].
+/// A function that returns true if a node's log may contain a membership change that its status
+/// does not show yet. If such a node is the leader, its list of members is trusted only after it
+/// has applied the entries that it already had, which [`Backlog`] tracks.
 type MayHideChange<'a> = &'a dyn Fn(Node) -> bool;
 
 /// Changes and restores the members of one fault's group.
@@ -129,6 +130,7 @@ impl<'a> Reconfigurer<'a> {
             format!("failed to restore the original members: {}", change.reason)
         })?;
 
+        // A node that was asked to leave may have exited, although the cluster never removed it.
         for member in original {
             admin.restart_if_left(member);
             admin.confirm_voter(member);
@@ -147,10 +149,12 @@ impl<'a> Reconfigurer<'a> {
         let Group { context, admin } = self.group;
         let mut strategy = ChangeStrategy::default();
         let mut backlog = Backlog::new(context.driver.timeouts.leader);
+        // A leader is ready for the next command if no change is in progress or hidden in its log.
         let mut is_ready = |Leader { node, status }: &Leader| {
             status.is_settled
                 && (!may_hide_change(*node) || backlog.is_applied(*node, status, Instant::now()))
         };
+        // This is the error to return on giving up. Each attempt updates it.
         let mut change = UncommittedChange {
             may_have_begun: false,
             reason: "no leader was found".to_owned(),
@@ -164,8 +168,8 @@ impl<'a> Reconfigurer<'a> {
                         return Ok(members_of(&leader));
                     };
 
-                    // In a cluster that has been given up, each command would block until its
-                    // timeout.
+                    // The run has already failed because the cluster does not serve. Each further
+                    // command would only block until its timeout.
                     if context.driver.observer.is_abandoned() {
                         change.reason = "the cluster had stopped serving".to_owned();
                         return Err(change);

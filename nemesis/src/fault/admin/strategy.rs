@@ -1,4 +1,7 @@
 //! Chooses the next admin command in a membership change.
+//!
+//! A new node joins as a learner, which receives the log but does not vote, and is promoted later.
+//! Targets differ in the commands that they accept, so the strategy adapts to each rejection.
 
 use std::collections::BTreeSet;
 
@@ -36,6 +39,8 @@ impl ChangeStrategy {
 
         let staying_leader = self.staying_leader.take();
         if staying_leader == Some(leader) && leaving.contains(&leader) {
+            // Make another node the leader, which can then remove this one. Prefer a transfer to
+            // a voter that stays.
             let successor = voters.intersection(wanted).next();
             let transfer = successor.map(|node| AdminCommand::Transfer(*node));
             let mut handovers = transfer.into_iter().chain([AdminCommand::StepDown]);
@@ -44,7 +49,7 @@ impl ChangeStrategy {
             }
         }
 
-        // A node joins as a learner. If there may be only one, the current learner comes first.
+        // If the target allows only one learner, promote or remove that one before adding another.
         if self.limits_learners
             && let Some(learner) = learners.first()
         {
@@ -64,6 +69,7 @@ impl ChangeStrategy {
             let last = admin.standing(*node).map_or(0, |learner| learner.last);
             last.saturating_mul(10) >= status.last.saturating_mul(9)
         };
+        // Change several voters with one command if the target allows that.
         if change_count > 1 && !self.is_one_by_one && joining.iter().all(is_caught_up) {
             return Some(AdminCommand::Change(wanted.clone()));
         }

@@ -6,8 +6,9 @@
 use crate::fault::{ActionSpec, Skew, injection::FaultReport};
 
 impl FaultReport {
-    /// Returns the time at which the clocks of the processes in `met_by` have made up for the
-    /// backward step of the heal, if there was one.
+    /// Returns the time at which the healed clocks again show the time that they showed just before
+    /// the heal. Until then, a correct process may oversleep. The result is in nanoseconds on the
+    /// harness's clock, and is `None` if the fault stepped no clock backward.
     pub fn backward_step_end_ns(&self) -> Option<u64> {
         let ActionSpec::Clock(fault) = &self.planned.fault.action else {
             return None;
@@ -17,6 +18,8 @@ impl FaultReport {
         let ahead_ns = match fault.skew {
             Skew::Offset { ns } | Skew::Strobe { ns, .. } => u64::try_from(ns).ok()?,
             Skew::Rate { millionths } => {
+                // A rate of 1 is 1,000,000 millionths, and each millionth above that gains 1 ns
+                // per millisecond of the fault.
                 let gain_ns_per_ms = u64::from(millionths.checked_sub(1_000_000)?);
                 (healed_ns.saturating_sub(start_ns) / 1_000_000).saturating_mul(gain_ns_per_ms)
             }

@@ -1,4 +1,8 @@
-//! Random generators for clock faults, with skews from milliseconds to an hour.
+//! Generators of random clock faults, with skews from milliseconds to an hour.
+//!
+//! `draw.strength` picks one of the listed values or, in a run of the `swarm` nemesis, a value
+//! between them. Its [`StrengthStream`] is an arbitrary number that keeps the choices for one kind
+//! of fault independent of those for the others.
 
 use rand::RngExt;
 
@@ -22,8 +26,8 @@ pub(crate) const OFFSET: Generator = clock(|draw| {
 /// Rates far beyond real oscillator drift, so that even a short fault has a visible effect.
 pub(crate) const RATE: Generator = clock(|draw| {
     skewed(draw, |draw, is_ahead| {
-        // A `swarm` run interpolates between the listed rates, so they must all be on one side of
-        // 1. Otherwise it could pick exactly 1, which is not a fault.
+        // The rates are in millionths. A `swarm` run interpolates between them, so its lists each
+        // stay on one side of 1. Otherwise it could pick exactly 1, which is not a fault.
         let millionths = match (draw.strength.is_preset(), is_ahead) {
             (true, _) => &[500_000, 900_000, 1_010_000, 1_100_000, 2_000_000][..],
             (false, true) => &[1_010_000, 1_100_000, 2_000_000],
@@ -36,6 +40,7 @@ pub(crate) const RATE: Generator = clock(|draw| {
     })
 });
 
+/// Offsets that are switched on and off rapidly, so that the clock jumps back and forth.
 pub(crate) const STROBE: Generator = clock(|draw| {
     skewed(draw, |draw, is_ahead| {
         let ms = draw.strength(StrengthStream(9), &[4, 200, 5_000]);
@@ -47,6 +52,7 @@ pub(crate) const STROBE: Generator = clock(|draw| {
     })
 });
 
+/// Builds a generator of clock faults, which take no node down.
 const fn clock(draw: fn(&mut Draw<'_>) -> ActionSpec) -> Generator {
     Generator::new(FaultKind::Clock, BlastRadius::NoNodes, draw)
 }
@@ -59,6 +65,7 @@ fn skewed(draw: &mut Draw<'_>, skew: impl FnOnce(&mut Draw<'_>, bool) -> Skew) -
     ActionSpec::Clock(ClockFault { targets, skew })
 }
 
+/// Converts `ms` to nanoseconds, which are negative for a clock that is behind.
 fn signed_ns(is_ahead: bool, ms: u64) -> i64 {
     let ns = i64::try_from(ms).expect("the offset is at most an hour") * 1_000_000;
     if is_ahead { ns } else { -ns }

@@ -20,6 +20,8 @@ use crate::{
 /// The interval between polls of the nodes' reported times.
 const REPORT_INTERVAL: Duration = Duration::from_millis(10);
 
+/// Skews the clocks of the target nodes, collects evidence for the fault's duration, and resets
+/// them. The result is indeterminate if the skew was set but a node may not have seen it.
 pub(crate) fn inject(pending: Injection<'_, Pending>, fault: &ClockFault) -> FaultResult {
     let context = pending.context;
     let nodes = &pending.targets.nodes;
@@ -125,7 +127,8 @@ impl<'a> SkewedNodes<'a> {
         }
     }
 
-    /// Reads each clock again before healing. Returns how the nodes have used their clocks.
+    /// Reads each clock again before healing, and records in `hits` the processes whose clocks the
+    /// heal will reset. Returns how the nodes have used their clocks.
     fn read_again(&mut self, hits: &mut Hits) -> ClockUsage {
         let mut usage = ClockUsage::default();
         for &node in self.reports.keys() {
@@ -204,6 +207,7 @@ fn reset_clocks(clocks: &dyn Clocks, nodes: &BTreeSet<Node>, failures: &mut Fail
     }
 }
 
+/// Starts the evidence for `node` from the first skew that was read back from its process.
 fn first_reading(node: Node, Reading { pid, ahead_ns }: Reading) -> SkewedClock {
     SkewedClock {
         node,
@@ -217,6 +221,8 @@ fn first_reading(node: Node, Reading { pid, ahead_ns }: Reading) -> SkewedClock 
 /// Returns an explanation if nodes are known to have used the kernel's unskewed clock.
 fn explain_bypassed_skew(usage: &ClockUsage) -> Option<String> {
     let mut by_node = BTreeMap::<Node, BTreeSet<_>>::new();
+    // An untranslated interface keeps the true time during the fault. Some, such as io_uring, need
+    // not involve the wall clock, so their use is not certain to bypass the skew.
     for used in &usage.untranslated {
         if used.interface.is_certain() {
             by_node.entry(used.node).or_default().insert(used.interface);

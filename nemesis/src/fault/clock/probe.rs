@@ -1,4 +1,5 @@
-//! The clock probe: checks that an unmodified program prints a skewed time, then the correct one.
+//! Tests whether this machine supports clock faults: an unmodified program must print a skewed
+//! time, and then the correct one.
 
 use std::{collections::BTreeMap, fs::File, io::Read, os::fd::AsRawFd, sync::Arc};
 
@@ -54,6 +55,7 @@ fn check_skew(context: &ProbeContext<'_>) -> ProbeResult {
         let printed_s = output.trim().parse::<i64>();
         let printed_s =
             printed_s.map_err(|_| ProbeError::Failed(format!("`date +%s` printed `{output}`")))?;
+        // Without the skew, the printed time must lie between the start of `date` and now.
         if !(before_s..=now_s()).contains(&(printed_s - ahead_s)) {
             let actual_s = printed_s - now_s();
             let reason = format!("`date` was {actual_s} s ahead, expected {ahead_s} s");

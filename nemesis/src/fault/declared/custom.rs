@@ -1,5 +1,6 @@
-//! Injection of custom faults, which run the target's own commands. Such a fault is confirmed by
-//! its `confirm` command if it has one, and otherwise by the success of `inject`.
+//! Injection of custom faults, which a target defines by up to three commands of its own: `inject`
+//! starts the fault, `confirm` succeeds once it has had an effect, and `heal` ends it. A fault
+//! without a `confirm` command is confirmed by the success of `inject`.
 
 use std::{
     collections::BTreeSet,
@@ -13,7 +14,7 @@ use crate::{
         Failures, FaultContext, FaultResult, HealTimer, Injection, Pending, Restarter,
     },
     node::Node,
-    process::State,
+    process::{Lifecycle, State},
     proof::{Confirmation, FaultEffect},
     sync::in_parallel,
     text::spaced,
@@ -22,6 +23,9 @@ use crate::{
 /// The interval between two runs of a `confirm` or `heal` command.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
+/// Runs the `inject` command for each target node, waits for confirmation, and runs the `heal`
+/// command when the fault's duration has passed. If the fault may stop nodes, also restarts those
+/// that it made exit.
 pub(crate) fn inject(pending: Injection<'_, Pending>, fault: &CustomFault) -> FaultResult {
     let context = pending.context;
     let nodes = &pending.targets.nodes;
@@ -33,17 +37,17 @@ pub(crate) fn inject(pending: Injection<'_, Pending>, fault: &CustomFault) -> Fa
     let processes = context.processes()?;
 
     let announced = pending.announce(nodes, &format!("{} on {}", fault.name, spaced(nodes)));
-    let may_exit = Vec::from_iter(nodes.iter().copied().filter(|_| fault.may_stop));
-    let running = may_exit
-        .iter()
-        .filter_map(|&node| match processes.state(node) {
-            State::Running { pid } => Some((node, pid)),
-            _ => None,
-        });
-    let running = Vec::from_iter(running);
+    let may_exit: Vec<Node> = if fault.may_stop {
+        nodes.iter().copied().collect()
+    } else {
+        Vec::new()
+    };
+    let running = running_pids(processes, &may_exit);
 
-    // The command may take effect at any time, so the window opens before it runs.
+    // The command may take effect before it returns, so the fault counts as active before it runs.
     let mut active = announced.activate();
+
+    // Only the exit of a process that is recorded as a hit can be attributed to the fault.
     for (node, pid) in running {
         active.hits().record(node, pid);
     }
@@ -58,16 +62,19 @@ pub(crate) fn inject(pending: Injection<'_, Pending>, fault: &CustomFault) -> Fa
         active.confirm(proof);
     }
 
-    // The nodes are restarted first, because the `heal` command may need them.
+    // Exited nodes are restarted before the `heal` command runs, because it may need them.
     let mut healing = active.await_healing();
     let restarter = Restarter::new(context, processes);
     for node in may_exit {
+        // Unlike a disk fault, a custom fault never restarts a node while it is active.
         let was_restarted = false;
         if let Err(reason) = restarter.restart_if_exited(node, was_restarted, healing.hits()) {
             failures.push(reason);
         }
     }
     commands.heal(nodes, &mut failures);
+
+    // The fault stays in effect until `heal` returns, so its recorded active time ends only now.
     healing.extend_window();
 
     let effect = match proof {
@@ -76,6 +83,17 @@ pub(crate) fn inject(pending: Injection<'_, Pending>, fault: &CustomFault) -> Fa
         None => FaultEffect::NoEffect("the confirm command never succeeded".to_owned()),
     };
     Ok(failures.conclude(effect))
+}
+
+/// Returns each of `nodes` that is running, with the pid of its process.
+fn running_pids(processes: &dyn Lifecycle, nodes: &[Node]) -> Vec<(Node, u32)> {
+    let mut running = Vec::new();
+    for &node in nodes {
+        if let State::Running { pid } = processes.state(node) {
+            running.push((node, pid));
+        }
+    }
+    running
 }
 
 /// The commands of one custom fault.
@@ -138,8 +156,8 @@ impl Commands<'_> {
         }
     }
 
-    /// Runs the `heal` command. Another fault may keep a node from accepting it, so it is repeated
-    /// for as long as a node may take to restart.
+    /// Runs the `heal` command, if there is one. Another fault may keep a node from accepting the
+    /// command, so it is repeated for the nodes on which it failed, until the restart timeout.
     fn heal(&self, nodes: &BTreeSet<Node>, failures: &mut Failures) {
         let driver = self.context.driver;
         let started = Instant::now();

@@ -8,6 +8,8 @@ use crate::{
     text::spaced,
 };
 
+/// Performs a rolling restart of the target nodes that do not run the wanted version yet. The new
+/// version stays, so there is nothing to heal.
 pub(crate) fn inject(pending: Injection<'_, Pending>, fault: &VersionChange) -> FaultResult {
     let context = pending.context;
     let backend = context.declared_faults()?;
@@ -36,7 +38,8 @@ pub(crate) fn inject(pending: Injection<'_, Pending>, fault: &VersionChange) -> 
         backend.set_upgraded(node, fault.is_upgrade);
         Restarter::new(context, processes).restart_all([&mut stopped], &mut failures);
 
-        // An operator does not stop the next node while one is missing.
+        // The successor is the new process, which is recorded only once it serves. Like an
+        // operator, do not stop the next node while this one is missing.
         let is_serving = stopped.successor.is_some();
         restarted.push(stopped);
         if !is_serving || context.is_stopping() {

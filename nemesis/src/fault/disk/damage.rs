@@ -20,12 +20,14 @@ use crate::{
     text::spaced,
 };
 
-/// The maximum age of the observer's information about the leader.
+/// The maximum age of the status poll from which the current leader is known.
 const OBSERVATION_AGE_MAX: Duration = Duration::from_millis(300);
 
 /// The time that a leader gets to bring the undamaged nodes up to date.
 const CATCH_UP_TIME: Duration = Duration::from_millis(500);
 
+/// Kills the target nodes, damages their files and starts them again. Healing undoes the damage
+/// only on a node that does not keep running with it.
 pub(crate) fn inject(pending: Injection<'_, Pending>, fault: &DamageFault) -> FaultResult {
     let context = pending.context;
     let nodes = &pending.targets.nodes;
@@ -50,6 +52,7 @@ pub(crate) fn inject(pending: Injection<'_, Pending>, fault: &DamageFault) -> Fa
     // The nodes run on their damaged disks for the rest of the fault.
     for node in &damaged.nodes {
         match processes.start(node.killed.node) {
+            // Recording the process as a hit lets the fault explain its exit.
             Ok(pid) if node.damaged.bytes > 0 => active.hits().record(node.killed.node, pid),
             Ok(_) => {}
             Err(error) => failures.push(error),
@@ -81,7 +84,7 @@ pub(crate) fn inject(pending: Injection<'_, Pending>, fault: &DamageFault) -> Fa
 #[derive(Default)]
 struct DamagedDisks {
     nodes: Vec<DamagedNode>,
-    /// The files and the region that were hit, if the fault is aimed.
+    /// The files and the region that were damaged, if the fault has an aim such as `in wal/* tail`.
     place: Option<Aim>,
 }
 
@@ -98,8 +101,8 @@ fn damage_each(
         let node = killed.node;
         let seed = context.seed_of(node);
 
-        // The first disk resolves the aim, so that all nodes are damaged in the same class of files
-        // and the same region.
+        // An aim may leave the files or the region open. The choice made on the first disk is
+        // reused for the others, so that all nodes are damaged in the same kind of place.
         let result = match all.place.as_ref().or(context.fault().aim.as_ref()) {
             None => disks.damage(node, damage, seed),
             Some(aim) => match disks.damage_at(node, (damage, aim), seed) {
@@ -124,7 +127,8 @@ fn damage_each(
 }
 
 /// Keeps the `damaged` nodes down until the other nodes have a leader and have had time to catch
-/// up, or until it is time to heal. [`crate::planner::atlas`] explains why.
+/// up, or until it is time to heal. A damaged node that came back sooner could elect a lagging node
+/// that also lacks the lost entries (see [`crate::planner::atlas`]).
 fn await_catch_up(context: FaultContext<'_>, timer: &HealTimer<'_>, damaged: &BTreeSet<Node>) {
     let killed_at = Instant::now();
     let mut led_since: Option<Instant> = None;
@@ -135,7 +139,7 @@ fn await_catch_up(context: FaultContext<'_>, timer: &HealTimer<'_>, damaged: &BT
         match led_since {
             _ if !has_leader => led_since = None,
             Some(since) if since.elapsed() >= CATCH_UP_TIME => return,
-            // An earlier observation could predate the kill.
+            // Until then, the known leader may come from a poll that predates the kill.
             None if killed_at.elapsed() >= OBSERVATION_AGE_MAX => led_since = Some(Instant::now()),
             Some(_) | None => {}
         }
@@ -164,6 +168,7 @@ fn recover(
         }
     }
 
+    // The node exited or did not serve, which is a correct response to a damaged disk.
     record.refused = true;
     if matches!(processes.state(node), State::Running { .. }) {
         processes.kill(node).map_err(|error| error.to_string())?;

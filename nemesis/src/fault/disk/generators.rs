@@ -1,4 +1,8 @@
-//! Random generators for power losses, disk faults and disk damage.
+//! Generators of random power losses, disk faults and disk damage, for the planner's schedules.
+//!
+//! Each generator has a function that builds a fault from `draw`, the source of random choices,
+//! and a [`BlastRadius`]: the nodes that the fault may take down. A node may exit on a disk error,
+//! so such faults choose their nodes as a kill does: `draw.some()` picks at most a minority.
 
 use std::time::Duration;
 
@@ -32,6 +36,8 @@ pub(crate) const READ_ERROR: Generator = disk_generator(BlastRadius::Some, |draw
 pub(crate) const WRITE_ERROR: Generator = disk_generator(BlastRadius::Some, |draw| {
     disk(draw.some(), DiskFaultKind::WriteError)
 });
+/// Fails fsyncs, but only on the `unsyncable` nodes. A later power loss drops the data of a failed
+/// fsync, so a run with power losses allows this on one minority only.
 pub(crate) const FSYNC_ERROR: Generator = disk_generator(BlastRadius::Unsyncable, |draw| {
     let targets = draw.some_of(draw.view.among(&draw.view.unsyncable));
     disk(targets, DiskFaultKind::FsyncError)
@@ -39,6 +45,7 @@ pub(crate) const FSYNC_ERROR: Generator = disk_generator(BlastRadius::Unsyncable
 pub(crate) const FULL: Generator = disk_generator(BlastRadius::Some, |draw| {
     disk(draw.some(), DiskFaultKind::Full)
 });
+/// Delays fsyncs by 5 to 100 ms. No node exits for that, so any nodes may be chosen.
 pub(crate) const SLOW_FSYNC: Generator = disk_generator(BlastRadius::NoNodes, |draw| {
     let delay_ms = draw.strength(StrengthStream(5), &[5, 20, 100]);
     disk(
@@ -56,6 +63,7 @@ pub(crate) const LYING_FSYNC: Generator = Generator {
     })
 };
 
+/// Flips 1 to 64 bits in the files of one node.
 pub(crate) const BIT_FLIP: Generator = damage_generator(|draw| {
     let bits = draw.strength(StrengthStream(6), &[1, 8, 64]);
     let bits = u8::try_from(bits).expect("at most 64 bits are flipped");
@@ -65,6 +73,8 @@ pub(crate) const TRUNCATE: Generator = damage_generator(|draw| damage(draw, Dama
 pub(crate) const RESTORE: Generator = damage_generator(|draw| damage(draw, Damage::Restore));
 pub(crate) const WIPE: Generator = damage_generator(|draw| damage(draw, Damage::Wipe));
 
+/// Builds a generator of power losses that may hit any node, and so overlap no other fault that
+/// stops a process.
 const fn any_node_power_generator(draw: fn(&mut Draw<'_>) -> ActionSpec) -> Generator {
     Generator::new(FaultKind::PowerLoss, BlastRadius::AnyNode, draw)
 }

@@ -1,4 +1,6 @@
-//! Injection of disk faults. A fault is confirmed if at least one disk request hit it.
+//! Injection of disk faults. A fault is confirmed if at least one disk request hit it, that is, was
+//! failed, delayed or altered. An idle node may make no such request, so it gets a *stimulus*: a
+//! snapshot request or a restart that makes it use its disk.
 //!
 //! Exiting on a disk error is correct behavior, so a node that does so is restarted after healing.
 
@@ -21,12 +23,13 @@ use crate::{
     text::spaced,
 };
 
-/// The number of stimulus rounds that request a snapshot, if that can hit the fault.
+/// The number of initial stimuli that are snapshot requests, unless the fault affects only reads.
 const SNAPSHOT_ROUNDS: usize = 2;
 
-/// The number of rounds after which no stimulus is applied. Those without a snapshot restart.
+/// The maximum number of stimuli. Each one that is not a snapshot request is a restart.
 const STIMULUS_ROUNDS: usize = 3;
 
+/// Installs the fault on the disks of the target nodes, and removes it after its duration.
 pub(crate) fn inject(pending: Injection<'_, Pending>, fault: &DiskFault) -> FaultResult {
     let context = pending.context;
     let nodes = &pending.targets.nodes;
@@ -85,6 +88,7 @@ impl FaultyDisks<'_> {
         let nodes: BTreeSet<Node> = self.disks.iter().map(|disk| disk.record.node).collect();
         let mut stimuli = StimulusSchedule::new(self.context);
         loop {
+            // Nodes that other faults keep down cannot hit this one, so its duration starts again.
             if !active.is_confirmed() {
                 active.timer.postpone_if_down(&nodes);
             }
@@ -127,7 +131,8 @@ impl FaultyDisks<'_> {
             }
         }
 
-        // Only a fault that a node can detect reserves that node, and so may restart it.
+        // A fault that a node can detect may make it exit, so no other fault stops that node
+        // meanwhile. Only then is a restart certain not to interfere with another fault.
         if self.kind.is_detectable() && round < STIMULUS_ROUNDS {
             self.restarted.extend(stimulus::restart(active, nodes));
         }
@@ -145,6 +150,7 @@ impl FaultyDisks<'_> {
                 }
                 Err(error) => failures.push(format!("failed to heal: {error}")),
             }
+            // The fault is healed if the backend no longer lists it as installed.
             failures.note_healed(!self.backend.ailments().contains(&id));
         }
     }

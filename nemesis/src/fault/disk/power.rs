@@ -33,6 +33,7 @@ use crate::{
     text::spaced,
 };
 
+/// Cuts the power of the target nodes, and boots them again after the fault's duration.
 pub(crate) fn inject(pending: Injection<'_, Pending>, fault: &PowerLoss) -> FaultResult {
     let context = pending.context;
     let nodes = &pending.targets.nodes;
@@ -50,6 +51,7 @@ pub(crate) fn inject(pending: Injection<'_, Pending>, fault: &PowerLoss) -> Faul
     let kills = each(nodes, |node| processes.kill(node));
     let (killed, mut failures) = match at_least_one_ended(kills) {
         Ok(killed) => killed,
+        // No node was killed, so only the partition has to be undone.
         Err(mut abort) => {
             if let Err(error) = network.heal(partition) {
                 abort.healed &= failed_heal(&error).healed;
@@ -65,10 +67,11 @@ pub(crate) fn inject(pending: Injection<'_, Pending>, fault: &PowerLoss) -> Faul
     }
     drop(power_cut);
 
-    // The window starts at the isolation, because tearing down a node can take more than a second
-    // if the backend cannot replace its namespace.
+    // The fault counts as active from the isolation, and not from now, because tearing down a node
+    // can take more than a second if the backend cannot replace its namespace.
     let mut active = announced.activate_since(isolated_ns);
-    // It was not a power loss if the node survived, kept its unsynced writes or stayed reachable.
+    // After any failure, a node may have survived, kept its unsynced writes or stayed reachable.
+    // That would not be a power loss, so the fault is not confirmed.
     if failures.is_empty() {
         active.confirm(&Confirmation::PowerLost {
             nodes: lost.clone(),
@@ -115,7 +118,7 @@ fn lose_state(
 
 /// Returns the boot id that `node` has after the fault.
 fn boot_id(context: FaultContext<'_>, node: Node) -> u128 {
-    // The disk uses the first stream of the same seed.
+    // The disk picks the lost writes from stream 0 of this seed. Stream 1 is independent of that.
     let mut rng = ChaCha8Rng::seed_from_u64(context.seed_of(node));
     rng.set_stream(1);
 
@@ -124,7 +127,7 @@ fn boot_id(context: FaultContext<'_>, node: Node) -> u128 {
     u128::from(high) << 64 | u128::from(low)
 }
 
-/// Returns a grudge that blocks all traffic between `nodes` and every other node or client.
+/// Returns the edges to block so that `nodes` can reach no other node and no client.
 fn isolation(nodes: &BTreeSet<Node>, count: u16) -> Grudge {
     let isolated = nodes.iter().map(|node| Grudge::isolate(*node, count));
     isolated.fold(Grudge::clients(nodes), Grudge::union)

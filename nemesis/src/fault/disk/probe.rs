@@ -1,4 +1,5 @@
-//! The disk probes: each writes a file, injects a fault and checks the result.
+//! Tests of whether this machine supports disk faults. Each probe writes a file on a simulated
+//! disk, injects a fault and checks the result.
 
 use std::{
     collections::BTreeMap,
@@ -51,6 +52,7 @@ fn disk(sandbox: Option<&Sandbox>) -> Result<(FuseDisks, PathBuf), ProbeError> {
     Ok((disks, mount_point.join("probe")))
 }
 
+/// Checks that a power loss keeps synced data and drops unsynced data.
 fn power_loss(context: &ProbeContext<'_>) -> ProbeResult {
     let (disks, path) = disk(context.sandbox)?;
     let mut file = File::create(&path)?;
@@ -68,24 +70,30 @@ fn power_loss(context: &ProbeContext<'_>) -> ProbeResult {
     }
 }
 
+/// Checks that an fsync fails only while that fault is installed, and that a full disk rejects
+/// writes. Each fault is healed before its results are examined.
 fn disk_errors(context: &ProbeContext<'_>) -> ProbeResult {
     let (disks, path) = disk(context.sandbox)?;
     let mut file = File::create(&path)?;
     file.write_all(b"bytes")?;
+
     let id = disks.install(N1, DiskFaultKind::FsyncError)?;
-    let during = file.sync_all();
+    let faulty_sync = file.sync_all();
     disks.heal(id)?;
     file.write_all(b"bytes")?;
     file.sync_all()?;
+
+    // The disk is full after 1 KiB more.
     let id = disks.install(N1, DiskFaultKind::FullAfter(1))?;
     let fits = file.write_all(&[0; 1024]);
     let beyond = file.write_all(&[0]);
     disks.heal(id)?;
+
     fits?;
     if !beyond.is_err_and(|error| error.raw_os_error() == Some(libc::ENOSPC)) {
         return probe_failure("a write beyond the 1024-byte limit did not fail with ENOSPC");
     }
-    match during {
+    match faulty_sync {
         Err(error) if error.raw_os_error() == Some(libc::EIO) => {
             Ok("fsync failed with EIO until healed; a write to a full disk got ENOSPC".to_owned())
         }
@@ -93,6 +101,7 @@ fn disk_errors(context: &ProbeContext<'_>) -> ProbeResult {
     }
 }
 
+/// Checks that a flipped bit shows in a file of zeros, and that a repair clears it.
 fn damage(context: &ProbeContext<'_>) -> ProbeResult {
     let (disks, path) = disk(context.sandbox)?;
     fs::write(&path, [0; 64])?;

@@ -1,4 +1,8 @@
-//! The inputs of a fault generator: the planned cluster state and a random number generator.
+//! The random choices from which a generator builds a fault: which nodes, and how severe.
+//!
+//! The planner generates a whole schedule before the run, one fault at a time. For each fault it
+//! passes a [`Draw`] to a generator. A node is *available* if the schedule so far has no process
+//! fault, such as a kill or a pause, that affects the node or from which it is still recovering.
 
 use std::collections::BTreeSet;
 
@@ -7,22 +11,23 @@ use rand::{RngExt, rngs::ChaCha8Rng, seq::SliceRandom};
 use super::strength::{Strength, StrengthPoint, StrengthStream};
 use crate::{fault::Targets, node::Node, topology::minority};
 
-/// The context for generating one fault.
+/// The inputs for generating one fault.
 pub(crate) struct Draw<'a> {
+    /// The planned state of the cluster at the time when the fault starts.
     pub(crate) view: &'a ClusterView,
+    /// The run's rule for choosing a fault's strength, such as the length of a delay.
     pub(crate) strength: Strength,
     pub(crate) rng: &'a mut ChaCha8Rng,
 }
 
 impl Draw<'_> {
-    /// Picks one or more nodes that no process fault affects, at most [`ClusterView::budget`] of
-    /// them.
+    /// Picks one or more available nodes, at most [`ClusterView::budget`] of them.
     pub(crate) fn some(&mut self) -> Targets {
         self.some_of(self.view.nodes.clone())
     }
 
-    /// Picks one or more of `nodes`, at most [`ClusterView::budget`] of them. No process fault may
-    /// be affecting any of `nodes`.
+    /// Picks one or more of `nodes`, at most [`ClusterView::budget`] of them. All of `nodes` must
+    /// be available.
     pub(crate) fn some_of(&mut self, mut nodes: Vec<Node>) -> Targets {
         nodes.shuffle(self.rng);
         let max = self.view.budget.min(nodes.len());
@@ -30,30 +35,47 @@ impl Draw<'_> {
         Targets::Nodes(nodes.into_iter().collect())
     }
 
-    /// Picks one node, a minority, a majority, the leader, the followers or all nodes. An explicit
-    /// list always includes at least one available node.
+    /// Picks the targets of a fault that takes no node down, and so may affect any number of them.
+    /// If the result lists its nodes, at least one of them is available.
     pub(crate) fn any_nodes(&mut self) -> Targets {
+        let targets = self.targets_of_any_size();
+
+        // A fault such as a slow disk has no effect if all of its nodes are down.
+        match &targets {
+            Targets::Nodes(nodes) if !self.view.has_available(nodes) => self.running_target(),
+            _ => targets,
+        }
+    }
+
+    /// Picks one node, a minority, one node more than a minority, the leader, the followers or all
+    /// nodes, each with equal probability. A single node has no followers, so that choice then
+    /// gives all nodes.
+    fn targets_of_any_size(&mut self) -> Targets {
         let count = self.view.count;
-        let minority = minority(count.into()).max(1);
-        let choice = self.rng.random_range(0..6);
-        let mut some = |size: usize| Targets::Nodes(self.split(size).0);
-        let targets = match choice {
-            0 => some(1),
-            1 => some(minority),
-            2 => some(usize::from(count).min(minority + 1)),
+        let minority_size = minority(count.into()).max(1);
+        match self.rng.random_range(0..6) {
+            0 => self.random_nodes(1),
+            1 => self.random_nodes(minority_size),
+            2 => self.random_nodes(usize::from(count).min(minority_size + 1)),
             3 => Targets::Leader,
             4 if count > 1 => Targets::Followers,
             _ => Targets::All,
-        };
-        match &targets {
-            Targets::Nodes(nodes) if !self.view.has_available(nodes) => {
-                if self.view.nodes.is_empty() {
-                    Targets::Leader
-                } else {
-                    Targets::one(self.one())
-                }
-            }
-            _ => targets,
+        }
+    }
+
+    /// Picks `size` nodes, whether or not they are available.
+    fn random_nodes(&mut self, size: usize) -> Targets {
+        let (chosen, _rest) = self.split(size);
+        Targets::Nodes(chosen)
+    }
+
+    /// Picks one available node. If there is none, targets the leader, which is looked up among
+    /// the running nodes when the fault starts.
+    fn running_target(&mut self) -> Targets {
+        if self.view.nodes.is_empty() {
+            Targets::Leader
+        } else {
+            Targets::one(self.one())
         }
     }
 
@@ -82,13 +104,17 @@ impl Draw<'_> {
         )
     }
 
-    /// Picks a fault intensity: one of `strengths` or, in a swarm, a value between two of them.
+    /// Picks a value for a parameter such as a delay, given its preset values in `strengths`.
+    ///
+    /// Most runs pick one of the presets. A run of the `swarm` nemesis instead picks any value from
+    /// a part of their range. `stream` identifies the kind of fault, because each kind gets its own
+    /// part.
     pub(crate) fn strength(&mut self, stream: StrengthStream, strengths: &[u64]) -> u64 {
         self.point(stream, strengths.len()).of(strengths)
     }
 
-    /// Picks a position on a scale with `preset_count` levels, for faults that derive several
-    /// parameters from one intensity.
+    /// Picks a position on a scale with `preset_count` presets. A fault with several parameters,
+    /// such as a delay and its jitter, reads them all at that position, so that they fit together.
     pub(crate) fn point(&mut self, stream: StrengthStream, preset_count: usize) -> StrengthPoint {
         self.strength.point(stream, preset_count, self.rng)
     }
@@ -98,14 +124,15 @@ impl Draw<'_> {
 pub(crate) struct ClusterView {
     /// The number of nodes in the cluster.
     pub(crate) count: u16,
-    /// The available nodes: those not affected by a process fault.
+    /// The available nodes.
     pub(crate) nodes: Vec<Node>,
     /// How many more nodes may be taken down before the limit is reached. The limit is a minority
     /// of the cluster, but at least one node.
     pub(crate) budget: usize,
-    /// Whether no node is affected by a process fault.
+    /// Whether every node is available.
     pub(crate) all_available: bool,
-    /// The nodes whose disks may be damaged. See [`crate::planner::atlas`].
+    /// The nodes whose disks may be damaged. They are one minority for the whole run, so that every
+    /// acknowledged write survives on some other node. See [`crate::planner::atlas`].
     pub(crate) expendable: BTreeSet<Node>,
     /// The nodes whose fsyncs may be made to fail. If the run has power losses, these are only the
     /// `expendable` nodes, because a power loss drops the data of a failed fsync.
@@ -116,8 +143,9 @@ pub(crate) struct ClusterView {
     pub(crate) clocks_are_correct: bool,
     /// Whether every node has had time to catch up since the last disruptive fault.
     pub(crate) all_caught_up: bool,
-    /// Whether a damaged node has not caught up yet. Until it has, it must not be able to form a
-    /// majority with nodes that never had the lost data.
+    /// Whether a node whose disk was damaged may still be catching up. Faults that hinder
+    /// replication must wait until it has, or it could form a majority with lagging nodes that also
+    /// lack the data that it lost.
     pub(crate) has_damaged_node: bool,
 }
 

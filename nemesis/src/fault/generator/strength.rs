@@ -1,18 +1,19 @@
-//! Fault intensity, such as the loss rate or the length of a delay.
+//! The strength of a generated fault: how severe it is, such as its loss rate or its delay.
 //!
-//! Each kind of fault has a few preset strengths, from mild to severe. By default a fault uses one
-//! of the presets. A `swarm` run first picks a subrange of the scale for each kind, and each fault
-//! then takes any value in that subrange. One run may thus have little packet loss and long disk
-//! stalls, and the next the opposite. Only integer arithmetic is used, so a seed gives the same
-//! plan on every platform.
+//! Each kind of fault has a few preset strengths, which form a scale. By default a fault uses one
+//! of the presets. The `swarm` nemesis, which makes runs differ as much as possible, first picks a
+//! subrange of the scale for each kind, and each fault then takes any value in that subrange. One
+//! run may thus have little packet loss and long disk stalls, and the next the opposite. Only
+//! integer arithmetic is used, so a seed gives the same plan on every platform.
 
 use std::ops::RangeInclusive;
 
 use rand::{RngExt, SeedableRng, rngs::ChaCha8Rng};
 
-/// The random stream from which a swarm picks the intensity range of one kind of fault. Kinds that
-/// share a stream are mild or severe together. Streams 0 to 99 are in use, those from 10 by packet
-/// effects.
+/// The number of the random stream from which a `swarm` run picks the subrange for one kind of
+/// fault. One seed has many independent streams, so each kind has its own number, and parameters
+/// that share a number are mild or severe together. The numbers 0 to 99 are taken: packet effects
+/// use those from 10, and the other faults those below.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct StrengthStream(pub(crate) u64);
 
@@ -72,11 +73,12 @@ impl StrengthPoint {
     /// Returns the value at this position, interpolated linearly between the adjacent presets.
     pub(crate) fn of(self, strengths: &[u64]) -> u64 {
         let last = strengths.len() - 1;
-        let step = self.0 / STEP;
+        let index = usize::try_from(self.0 / STEP).map_or(last, |index| index.min(last));
         let fraction = self.0 % STEP;
-        let step = usize::try_from(step).map_or(last, |step| step.min(last));
-        let here = strengths[step];
-        let next = strengths[(step + 1).min(last)];
+        let here = strengths[index];
+        let next = strengths[(index + 1).min(last)];
+
+        // Some presets descend, such as those of a bandwidth limit, and the values are unsigned.
         if next >= here {
             here + (next - here) * fraction / STEP
         } else {

@@ -1,4 +1,5 @@
-//! A fault's read-only view of its plan and its cluster.
+//! A fault's read-only view of its plan and its cluster: the backends through which it acts, the
+//! nodes and their leader, its random seeds, and the time.
 
 use std::{
     collections::BTreeSet,
@@ -34,7 +35,8 @@ pub(super) const CANNOT_HOLD_EVENT: &str =
 pub(crate) struct FaultContext<'a> {
     pub(crate) driver: &'a FaultDriver<'a>,
     pub(crate) planned: &'a ScheduledFault,
-    /// The nodes reserved by the faults of the same schedule, or `None` outside a schedule.
+    /// The nodes that the faults of the same schedule have claimed, so that no two of them stop one
+    /// node at a time. It is `None` outside a schedule.
     pub(crate) reservations: Option<&'a NodeReservations>,
 }
 
@@ -93,17 +95,20 @@ impl<'a> FaultContext<'a> {
         declared.ok_or_else(|| Abort::skipped("the target declares no such fault"))
     }
 
+    /// Returns the registry in which a fault can wait for a status change or a log line.
     pub(crate) fn event_traps(self) -> Result<&'a EventTraps, Abort> {
         let traps = self.driver.observer.events();
         traps.ok_or_else(|| Abort::skipped("the nodes' status and output are not observed"))
     }
 
+    /// Returns the registry in which a fault can wait for a protocol event, such as a vote.
     pub(crate) fn protocol_traps(self) -> Result<&'a ProtocolTraps, Abort> {
         let traps = self.driver.observer.protocol_traps();
         traps.ok_or_else(|| Abort::skipped(CANNOT_HOLD_EVENT))
     }
 
-    /// Returns the crash points of the simulated disk, or `None` on any other disk.
+    /// Returns the registry in which a fault can wait for a disk operation. Only the simulated disk
+    /// has one.
     pub(super) fn crash_points(self) -> Option<&'a Arc<CrashPoints>> {
         self.disks().ok()?.crash_points()
     }
@@ -114,12 +119,13 @@ impl<'a> FaultContext<'a> {
         &self.driver.model.topology
     }
 
-    /// Returns the number of nodes, including spares.
+    /// Returns the number of nodes, including the spares that a membership fault may add.
     pub(crate) fn node_count(self) -> u16 {
         self.topology().count() + self.driver.spares
     }
 
-    /// Returns the nodes in the fault's scope, without spares.
+    /// Returns the initial nodes of the role or group that the fault is limited to, as in `kill one
+    /// of shard1`, or of the whole cluster.
     pub(super) fn scope_members(self) -> Vec<Node> {
         self.topology().members(self.fault().scope.as_deref())
     }
@@ -175,6 +181,7 @@ impl<'a> FaultContext<'a> {
     /// fault's id and the node.
     pub(crate) fn seed_of(self, node: Node) -> u64 {
         let mut rng = ChaCha8Rng::seed_from_u64(self.driver.seed);
+        // Node numbers have 16 bits, so each pair of a fault and a node gets its own stream.
         rng.set_stream(u64::from(self.id()) << 16 | u64::from(node.0));
         rng.next_u64()
     }

@@ -41,32 +41,40 @@ impl Default for Timeouts {
     }
 }
 
-/// Injects and heals the faults of schedules and scenarios. The fields without a description are
-/// those of [`Injector`](crate::injector::Injector), which is the released form of this type.
+/// Injects and heals the faults of schedules and scenarios. [`Injector`](crate::injector::Injector)
+/// is the form of this type in the stable API.
 #[derive(Clone, Copy)]
-#[allow(missing_docs, reason = "documented in `Injector`")]
 pub struct FaultDriver<'a> {
     /// The cluster's roles and declared faults.
     pub model: &'a ClusterModel,
+    /// The number of spare nodes, which are not members until a fault adds them.
     pub spares: u16,
+    /// The backends that act on processes, the network, disks and clocks, and send admin commands.
     pub backends: &'a FaultBackends,
     /// The backend for custom faults and upgrades, if the target declares any.
     pub declared: Option<&'a dyn DeclaredFaults>,
-    /// The caller's rule for whether a fault can make a correct process exit in this way. The heal
-    /// restarts such a process, and leaves any other down.
+    /// A function that returns true if the fault can make a correct process exit in the given way.
+    /// Healing restarts a process only after such an exit.
     pub can_cause: fn(&FaultSpec, &UnexpectedExit) -> bool,
+    /// The source of the current leader, and of whether a node serves requests.
     pub observer: &'a dyn Observer,
+    /// A function that returns the harness's monotonic time in nanoseconds.
     pub clock: &'a (dyn Fn() -> u64 + Sync),
+    /// A callback that receives each fault event as it happens.
     pub sink: &'a (dyn Fn(FaultUpdate) + Sync),
+    /// A signal that makes active faults heal immediately.
     pub stop: &'a Stop,
+    /// The plan's seed, which determines the random choices at injection time.
     pub seed: u64,
+    /// The timeouts for leaders, restarts and membership changes.
     pub timeouts: &'a Timeouts,
     /// The time that a node has to exit after its stop signal.
     pub stop_timeout: Duration,
-    /// The clock on which the timeouts pass.
+    /// The clock that measures the timeouts. It slows down on a busy machine.
     pub deadline_clock: &'a (dyn DeadlineClock + Sync),
-    /// Locked while a power loss takes its nodes' disks and network away. Steps may overlap another
-    /// fault on such a node, whose heal must not start it on a machine without power.
+    /// A lock that a power loss holds while it kills its nodes and discards their disk and network
+    /// state. The heal of an overlapping fault waits for it, so that it does not start such a node
+    /// halfway through.
     pub power_cut: &'a Mutex<()>,
 }
 
@@ -75,13 +83,13 @@ impl FaultDriver<'_> {
     /// trying to transfer its leadership.
     pub const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 
-    /// Returns true if the nodes have had `timeout` since `start`. A busy machine extends it.
+    /// Returns true if `timeout` has passed since `start`, as measured by the deadline clock.
     pub(crate) fn is_overdue(&self, start: Instant, timeout: Duration) -> bool {
         self.deadline(start, timeout)
             .has_passed(self.deadline_clock)
     }
 
-    /// Returns the deadline by which the nodes have had `timeout` since `start`.
+    /// Returns the deadline that passes `timeout` after `start`, as measured by the deadline clock.
     pub(crate) fn deadline(&self, start: Instant, timeout: Duration) -> Deadline {
         let elapsed_ns = u64::try_from(start.elapsed().as_nanos()).unwrap_or(u64::MAX);
         let start_ns = self.deadline_clock.now_ns().saturating_sub(elapsed_ns);

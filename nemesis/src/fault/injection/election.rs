@@ -23,9 +23,10 @@ const PLANNED_ELECTION_MS: u64 = 400;
 /// out on the old leader.
 const FIRST_WRITE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Returns true if `fault` is aimed at the leader and keeps it from leading until it is healed.
+/// Returns true if `fault` targets the leader and keeps it from leading until it is healed.
 pub fn takes_out_leader(fault: &FaultSpec) -> bool {
-    // A crash that is undone immediately may cause no election, and an event may never happen.
+    // A leader that restarts immediately may keep its leadership, and a fault that waits for an
+    // event may never start. Neither is certain to cause an election.
     let is_certain = !fault.restarts_at_once() && !fault.waits_for_event();
     is_certain && fault.needs_leader() && fault.action.keeps_leader_out()
 }
@@ -94,7 +95,8 @@ impl<'a> Election<'a> {
 /// timeout or a stop.
 fn await_new_leader(context: FaultContext<'_>, old_leaders: &[Node], affected: &[Node]) -> bool {
     let until = Instant::now() + context.driver.timeouts.leader;
-    // A claim that predates the fault is stale. Such a node counts only after it has dropped it.
+    // A node that claimed leadership before the fault may be repeating a stale claim. It counts as
+    // a new leader only if it stops claiming leadership and then claims it again.
     let mut stale = old_leaders.to_vec();
     loop {
         let leaders = context.current_leaders();

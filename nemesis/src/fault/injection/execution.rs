@@ -5,8 +5,9 @@
 //!   (if it has one)                          (if it has one)
 //! ```
 //!
-//! An event comes first, because it can change which node is the leader. An exact trigger comes
-//! last, because it holds a node until the fault is active.
+//! An *event* is a status change or a log line. It comes first, because it can change which node is
+//! the leader. An *exact trigger* is a disk operation, a packet or a protocol event. It comes last,
+//! because it blocks the node on which it fires until the fault is active.
 
 use std::{
     panic::{AssertUnwindSafe, catch_unwind},
@@ -26,7 +27,7 @@ use super::{
 };
 use crate::{fault::Selector, node::Node, trigger::Trigger};
 
-/// The longest time that acquiring the targets may take from the fault's duration. After a longer
+/// The longest wait for the targets that is deducted from the fault's duration. After a longer
 /// wait, the duration starts again.
 const DELAY_TOLERANCE: Duration = Duration::from_millis(50);
 
@@ -56,6 +57,7 @@ pub(crate) fn report_panic(context: FaultContext<'_>) -> FaultReport {
     report_abort(context, abort)
 }
 
+/// Performs the steps in the module's diagram, and emits the final event however they end.
 fn run<'a>(context: FaultContext<'a>, mut timer: HealTimer<'a>) -> FaultReport {
     let mut recorder = Recorder::default();
 
@@ -108,7 +110,8 @@ fn acquire_targets<'a>(
                 }
                 Err(reserved) => reserved,
             },
-            // The leader may be missing only because another fault is keeping nodes down.
+            // The leader may be missing only because another fault is keeping nodes down. Wait for
+            // such a node if there is one, and otherwise give up.
             Err(abort) => {
                 let reservations = context.reservations;
                 let reserved = reservations.and_then(|all| all.any_reserved(context.planned));
@@ -121,8 +124,8 @@ fn acquire_targets<'a>(
     }
 }
 
-/// Waits for one poll interval. Skips the fault if the run is stopping, or if `obstacle` has had
-/// the serving timeout since `started` to recover.
+/// Waits for one poll interval. Skips the fault if the run is stopping, or if the node in
+/// `obstacle` has not recovered within the restart timeout, counted from `started`.
 fn wait_to_retry(
     context: FaultContext<'_>,
     obstacle: ReservedNode,
@@ -182,6 +185,7 @@ fn inject_at_trigger<'a>(
         timer.restart_at(Instant::now());
     }
 
+    // In a fault such as `kill that`, the word `that` means the node on which the trigger fired.
     let mut targets = targets.clone();
     if fault.selector == Some(Selector::That) {
         targets.narrow_to(source);

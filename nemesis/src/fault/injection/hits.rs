@@ -1,7 +1,8 @@
-//! Records which processes hit a fault.
+//! Records which processes *hit* a fault, that is, were exposed to it: one of their disk requests
+//! failed, for example, or they ran under its memory limit.
 //!
-//! A node can crash for its own reasons while a fault is active, so timing alone is not evidence.
-//! The caller of the injector decides whether the fault excuses the exit of a process that hit it.
+//! A node can crash for its own reasons while a fault is active, so the time of an exit does not
+//! show its cause. A fault can explain an exit only if that very process hit it.
 
 use super::context::FaultContext;
 use crate::{node::Node, process::UnexpectedExit};
@@ -19,7 +20,7 @@ impl Hits {
         }
     }
 
-    /// Returns true if the process hit the fault, and the fault can cause its `exit`.
+    /// Returns true if the process that exited hit the fault, and the fault can cause such an exit.
     pub(crate) fn explains(&self, context: FaultContext<'_>, exit: &UnexpectedExit) -> bool {
         self.0.contains(&(exit.node, exit.pid)) && (context.driver.can_cause)(context.fault(), exit)
     }

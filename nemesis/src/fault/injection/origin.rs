@@ -1,4 +1,7 @@
-//! Records the crash point, packet, event or file at which a fault happened.
+//! Records what determined the time or the place of a fault, and adds that to its evidence.
+//!
+//! A fault's *trigger* delays it until a crash point (the moment before or after a disk operation),
+//! a packet or an event. The *aim* of disk damage selects the files and the region to damage.
 
 use std::time::Instant;
 
@@ -29,6 +32,7 @@ pub(crate) struct NoticedEvent {
 #[derive(Default)]
 pub(super) struct Origin {
     point: Option<ReachedPoint>,
+    /// The packet, event or damaged files. A crash point is stored in `point` instead.
     cause: Option<Cause>,
     /// The event that the fault waited for, until the fault is active.
     event: Option<NoticedEvent>,
@@ -48,7 +52,8 @@ impl Origin {
         self.cause = Some(cause);
     }
 
-    /// Records the damaged files. They replace any other cause, because a replay needs them.
+    /// Records the files and the region that were damaged. Only one cause is kept, and this one
+    /// takes precedence, because a replay needs it to damage the same place.
     pub(super) fn record_place(&mut self, place: Aim) {
         self.cause = Some(Cause::Place(place));
     }
@@ -65,7 +70,8 @@ impl Origin {
         }
     }
 
-    /// Returns `proof` together with this origin.
+    /// Wraps `proof`, the evidence of the fault itself, in a record of its crash point or cause.
+    /// Returns `proof` unchanged if the fault has neither.
     pub(super) fn attach_to(&self, proof: Confirmation) -> Confirmation {
         match (&self.point, &self.cause) {
             (Some(reached), _) if proof.is_measurement() => Confirmation::CrashPoint {

@@ -12,7 +12,7 @@ use crate::{
 /// The result of the function that injects and heals a fault.
 pub(crate) type FaultResult = Result<Outcome, Abort>;
 
-/// The end of a fault.
+/// The result of a fault: whether it took effect, and whether it was healed.
 pub(crate) struct Outcome {
     pub(crate) effect: FaultEffect,
     /// Whether the fault is known to be inactive.
@@ -58,6 +58,7 @@ pub(crate) struct Abort {
 }
 
 impl Abort {
+    /// Returns the abort of a fault that was not attempted.
     pub(crate) fn skipped(reason: impl Into<String>) -> Self {
         Self {
             is_skipped: true,

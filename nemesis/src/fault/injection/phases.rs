@@ -9,7 +9,8 @@
 //!                  the fault is applied   `confirm` emits `installed`   the fault is undone
 //! ```
 //!
-//! A fault's function may return in any phase. Its caller then emits the final event.
+//! The *window* is the time for which the fault is reported as active. The function that injects a
+//! fault may return in any phase, and its caller then emits the final event.
 
 use std::{collections::BTreeSet, marker::PhantomData};
 
@@ -40,7 +41,7 @@ pub(crate) struct Active;
 /// The phase in which the fault is being undone.
 pub(crate) struct Healing;
 
-/// A phase in which the fault can have had an effect.
+/// A phase in which the fault may already have had an effect, so that it can be confirmed.
 pub(crate) trait Started {}
 
 impl Started for Active {}
@@ -135,6 +136,7 @@ impl<'a> Injection<'a, Active> {
         self.enter()
     }
 
+    /// Records an action, such as a restart, that was taken to make the fault affect an idle node.
     pub(super) fn record_stimulus(&mut self, stimulus: Stimulus) {
         self.recorder.record_stimulus(self.context, stimulus);
     }
@@ -149,7 +151,7 @@ impl<'a> Injection<'a, Active> {
         self.recorder.clock_usage = usage;
     }
 
-    /// Records that the nodes were already in the state that the fault orders.
+    /// Records that the fault's command had nothing to do, such as a snapshot of unchanged state.
     pub(crate) fn record_needless(&mut self) {
         self.recorder.was_needless = true;
     }
@@ -163,7 +165,8 @@ impl Injection<'_, Healing> {
 }
 
 impl<Phase: Started> Injection<'_, Phase> {
-    /// Emits the `installed` event, for which steps wait. Only the first call has an effect.
+    /// Emits the `installed` event, which reports that the fault took effect and lets a waiting
+    /// scenario continue. Only the first call has an effect.
     pub(crate) fn confirm(&mut self, proof: &Confirmation) {
         self.recorder.confirm(self.context, proof);
     }
@@ -179,7 +182,7 @@ impl<Phase: Started> Injection<'_, Phase> {
         self.recorder.is_confirmed()
     }
 
-    /// Returns the processes that have hit the fault.
+    /// Returns the list of processes that were exposed to the fault, whose exits it may explain.
     pub(crate) fn hits(&mut self) -> &mut Hits {
         &mut self.recorder.hits
     }

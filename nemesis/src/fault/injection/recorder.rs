@@ -21,9 +21,12 @@ use crate::{
 pub(super) struct Recorder {
     /// For a network fault on a role such as `leader`, the nodes that held the role.
     pub(super) role_holders: Vec<Node>,
+    /// The trigger that fired, or the files that were chosen for damage.
     pub(super) origin: Origin,
+    /// The processes that were exposed to the fault, whose exits it may explain.
     pub(super) hits: Hits,
     pub(super) clock_usage: ClockUsage,
+    /// Whether the fault's command had nothing to do, such as a snapshot of unchanged state.
     pub(super) was_needless: bool,
     nodes: Vec<Node>,
     edges: Vec<Edge>,
@@ -34,7 +37,7 @@ pub(super) struct Recorder {
     stimuli: Vec<FirstUse>,
 }
 
-/// The time for which a fault has been active.
+/// The fault's window: the time for which it has been active.
 #[derive(Clone, Copy)]
 struct Window {
     start_ns: u64,
@@ -83,7 +86,8 @@ impl Recorder {
 
     /// Starts the fault's window at `time_ns`.
     pub(super) fn open_window(&mut self, time_ns: u64) {
-        // The window of a fault that restarted its nodes to reach a crash point is already open.
+        // A fault may have restarted its nodes to make them reach its crash point, the disk
+        // operation that it waits for. That restart opened the window, so keep the earlier start.
         let start_ns = match self.window {
             Some(window) if self.origin.is_crash_point() => window.start_ns,
             _ => time_ns,
@@ -150,6 +154,7 @@ impl Recorder {
             window_ns: self.window.map(|window| (window.start_ns, window.end_ns)),
             effect,
             healed: outcome.healed,
+            // The checks need this time only to attribute the exits of the processes in `met_by`.
             began_ns: self.began_ns.filter(|_| !met_by.is_empty()),
             met_by,
             clock_usage: self.clock_usage,
@@ -157,6 +162,7 @@ impl Recorder {
         }
     }
 
+    /// Emits the fault's last event. A confirmed fault that is not healed ends as indeterminate.
     fn emit_final(&self, context: FaultContext<'_>, effect: &FaultEffect, healed: bool) {
         let phase = match effect {
             FaultEffect::Installed(_) if healed => FaultPhase::Healed,

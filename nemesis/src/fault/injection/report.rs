@@ -1,4 +1,5 @@
-//! The events that a fault emits, and its final record.
+//! The records of a fault: a [`FaultUpdate`] each time it enters a phase, and one [`FaultReport`]
+//! when it has finished. The checks read these to learn which faults were active, and when.
 
 use serde::{Deserialize, Serialize};
 
@@ -11,21 +12,21 @@ use crate::{
     trigger::Trigger,
 };
 
-/// One line of `faults.jsonl`.
+/// An event that reports a fault's entry into a phase. It is stored as one line of `faults.jsonl`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FaultUpdate {
     /// The time of the event, in nanoseconds on the harness's clock.
     pub time_ns: u64,
     /// The id of the fault.
     pub fault: u32,
-    /// The class of the fault.
+    /// The class of the fault, such as `kill` or `partition`.
     pub class: FaultKind,
     /// The phase that the fault entered.
     pub what: FaultPhase,
     /// The affected nodes, once they are known.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub nodes: Vec<Node>,
-    /// The affected network edges.
+    /// The affected network edges. An edge is one direction of the link between two endpoints.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub edges: Vec<Edge>,
     /// The evidence that the fault took effect, if there is any yet.
@@ -68,37 +69,50 @@ pub struct FaultReport {
     pub planned: ScheduledFault,
     /// The affected nodes.
     pub nodes: Vec<Node>,
-    /// The start and end of the active window, or `None` if the fault was never active.
+    /// The fault's window: the start and end of the time in which it was active, in nanoseconds on
+    /// the harness's clock. It is `None` if the fault was never active.
     pub window_ns: Option<(u64, u64)>,
     /// Whether the fault took effect, with the evidence or the reason.
     pub effect: FaultEffect,
     /// Whether the fault is known to be inactive.
     pub healed: bool,
-    /// The node and pid of each process that the fault may have made exit, or whose clock it reset.
+    /// The node and pid of each process that was exposed to the fault, for example because one of
+    /// its disk requests failed. The checks use this list to decide whether the fault explains a
+    /// process's exit or stall. Only faults that can make a process exit, and clock faults, fill it.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub met_by: Vec<(Node, u32)>,
-    /// When the injection began, if the fault may have made a process exit. The first node can hit
-    /// it from then on, whereas the window starts only when it is in place on all of them.
+    /// The time at which the injection began, or `None` if `met_by` is empty. A fault is applied to
+    /// one node after another, and `window_ns` starts only after the last. The first node can
+    /// therefore exit because of the fault between this time and the start of the window.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub began_ns: Option<u64>,
-    /// For a clock fault, how the nodes used their clocks.
+    /// For a clock fault, how the nodes used their clocks, including any use of an interface that
+    /// the skew does not reach.
     #[serde(default, skip_serializing_if = "ClockUsage::is_empty")]
     pub clock_usage: ClockUsage,
-    /// Whether the fault had no effect because the nodes were already in the state that it orders.
+    /// Whether the fault had no effect only because nothing was left to do: it requested a
+    /// snapshot, and each node's latest snapshot already covered every applied entry.
     #[serde(skip)]
     pub was_needless: bool,
 }
 
 impl FaultReport {
-    /// Returns the planned fault, with the crash point and the files that were chosen during the
-    /// run in place of `new-point` and `any-file`.
+    /// Returns the planned fault with the choices that were made during the run filled in, so that
+    /// a replay can repeat them.
     pub fn fault_as_injected(&self) -> FaultSpec {
         let mut fault = self.planned.fault.clone();
-        if let Some(Trigger::Point(wanted) | Trigger::FirstStart(wanted)) = &mut fault.trigger
-            && let (PointTrigger::New, Some(point)) = (&wanted, self.effect.point())
+
+        // A crash point is the moment before or after a disk operation. The trigger `at new-point`
+        // leaves the point open, so replace it with the first occurrence of the point reached.
+        if let Some(Trigger::Point(planned) | Trigger::FirstStart(planned)) = &mut fault.trigger
+            && matches!(*planned, PointTrigger::New)
+            && let Some(reached) = self.effect.point()
         {
-            *wanted = PointTrigger::Nth(point.clone(), 1);
+            *planned = PointTrigger::Nth(reached.clone(), 1);
         }
+
+        // The aim of disk damage names the files and the region to damage. A plan may leave both
+        // open, as `in any-file` does, so take the aim that the evidence records.
         if let FaultEffect::Installed(Confirmation::Aimed { cause, .. }) = &self.effect
             && let Cause::Place(aim) = cause
         {

@@ -1,9 +1,10 @@
-//! Node reservations. A process fault has exclusive use of its nodes from just before injection
-//! until they serve again.
+//! Node reservations. A fault that may stop a process has exclusive use of its nodes from just
+//! before injection until they serve again.
 //!
-//! The planner keeps process faults on the same node apart, but only by their planned times. A node
+//! The planner keeps such faults on the same node apart, but only by their planned times. A node
 //! may recover more slowly than planned, and the leader is not known until run time. The next fault
-//! therefore waits for the reservation to be released, and counts its planned gap from that moment.
+//! therefore waits for the reservation to be released, and then for a *rest period*: the gap that
+//! the schedule has between the two faults.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -13,8 +14,7 @@ use std::{
 
 use crate::{fault::ScheduledFault, node::Node, sync::lock, trigger::Trigger};
 
-/// The longest time for which the next fault waits after a node has recovered. It waits for the gap
-/// that the schedule has between the two faults, capped at this value.
+/// The longest rest period.
 const REST_MS: u64 = 2000;
 
 /// The current or most recent reservation of each node.
@@ -50,7 +50,7 @@ impl Reservation {
     /// Returns true if this reservation blocks the fault `next`.
     fn blocks(&self, next: &ScheduledFault) -> bool {
         let gap_ms = match next.fault.trigger {
-            // The event of `next` has just happened, and a gap would miss that moment.
+            // `next` must follow the event that it waited for immediately, so it gets no rest.
             Some(Trigger::Event(..)) => 0,
             _ => next.at_ms.saturating_sub(self.heal_ms).min(REST_MS),
         };
@@ -88,13 +88,13 @@ impl NodeReservations {
     }
 
     /// Ends the rest periods of all released nodes, because the cluster is known to have recovered.
-    /// Otherwise they could delay one fault of a compound fault, but not the others.
+    /// A leftover rest could otherwise delay only one of several faults that are meant to overlap.
     pub(crate) fn end_rests(&self) {
         lock(&self.0).retain(|_, reservation| reservation.released.is_none());
     }
 
-    /// Returns true if a triggered fault holds one of `nodes`. A command must not wait for such a
-    /// fault, because it may be what fires the trigger.
+    /// Returns true if a fault with a trigger holds one of `nodes`. An admin or custom command must
+    /// not wait for such a fault, because the command may be what fires the trigger.
     pub(crate) fn has_triggered(&self, nodes: &BTreeSet<Node>) -> bool {
         let reservations = lock(&self.0);
         let mut held = nodes.iter().filter_map(|node| reservations.get(node));
@@ -117,6 +117,7 @@ impl NodeReservations {
     }
 }
 
+/// Returns the first node that `is_candidate` accepts and whose reservation blocks `planned`.
 fn first_reserved(
     reservations: &BTreeMap<Node, Reservation>,
     planned: &ScheduledFault,

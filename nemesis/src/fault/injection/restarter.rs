@@ -1,4 +1,5 @@
-//! Restarts nodes after a fault and waits until they serve requests.
+//! Restarts nodes after a fault and waits until they serve requests. The new process of a node is
+//! called its *successor*.
 
 use std::{
     thread,
@@ -46,7 +47,7 @@ impl<'a> Restarter<'a> {
         ended: impl IntoIterator<Item = &'p mut T>,
         failures: &mut Failures,
     ) {
-        // The caller of the injector completes the first start.
+        // After a crash during the cluster's first start, the harness starts the nodes itself.
         if self.context.fault().is_in_first_start() {
             return;
         }
@@ -95,8 +96,9 @@ impl<'a> Restarter<'a> {
         }
     }
 
-    /// Waits for the end of a power cut. The lock is not kept, because a node's start may be what
-    /// triggers the next one.
+    /// Waits until no power loss is in the middle of tearing down its nodes. The lock is released
+    /// immediately, because starting a node may fire the trigger of another power loss, which then
+    /// needs it.
     fn await_power(self) {
         drop(lock(self.context.driver.power_cut));
     }
@@ -157,9 +159,12 @@ impl<'a> Restarter<'a> {
         false
     }
 
-    /// Restarts `node` if it exited because of the healed fault, even if it does so only now. If a
-    /// stimulus restarted it (`was_restarted`), also waits for it to serve. Returns the replacement
-    /// process, if this function started one.
+    /// Restarts `node` if it exited because of the fault that was just healed, and watches briefly
+    /// for a late exit. Returns the new process, if this function started one.
+    ///
+    /// `was_restarted` is true if the fault itself restarted the node while it was active, to make
+    /// it use its disk. This function then also waits for the node to serve. `hits` lists the
+    /// processes that were exposed to the fault, and only their exits are attributed to it.
     pub(crate) fn restart_if_exited(
         self,
         node: Node,
@@ -173,6 +178,7 @@ impl<'a> Restarter<'a> {
                 State::Died(exit) if hits.explains(self.context, &exit) => {
                     successor = Some(self.replace_exited(node, hits)?);
                 }
+                // The fault's own restart killed the node, but failed to start it.
                 State::Ended { .. } if was_restarted => {
                     successor = Some(self.start_one(node)?);
                 }

@@ -141,6 +141,7 @@ pub(crate) fn request_election(
         .filter(|node| Some(*node) != leader)
         .filter(|node| accepts(context, *node, AdminCommandKind::Campaign))
         .collect();
+    // This also returns if there are no followers, so the division below is safe.
     if round >= ELECTIONS_PER_FOLLOWER * followers.len() {
         return;
     }

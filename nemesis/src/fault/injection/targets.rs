@@ -1,4 +1,7 @@
 //! Resolves words such as `leader` and `minority` to nodes, at injection time.
+//!
+//! Two further words, called selectors, are stored as `leader` with a marker: `that` is the node on
+//! which the fault's trigger fires, and `ahead` is the leader with its most advanced followers.
 
 use std::{cmp::Reverse, collections::BTreeSet, time::Duration};
 
@@ -20,8 +23,8 @@ pub(crate) struct ResolvedTargets<'a> {
     context: FaultContext<'a>,
     /// The targeted nodes. It is empty for a fault without a node list, such as a network fault.
     pub(crate) nodes: BTreeSet<Node>,
-    /// The nodes that claimed leadership, if the fault needs a leader. The notation stores `that`
-    /// as `leader`, so otherwise this has `source`.
+    /// The nodes that the word `leader` refers to. If the fault needs a leader, they are the nodes
+    /// that claimed leadership. Otherwise this holds `source`, so that `that` resolves to it.
     pub(crate) leaders: Vec<Node>,
     /// For a network fault on a role such as `leader`, the nodes that held the role.
     pub(crate) role_holders: Vec<Node>,
@@ -77,7 +80,8 @@ impl<'a> ResolvedTargets<'a> {
         };
         let planned = self.context.planned;
 
-        // Damage must wait until all nodes are up and can catch up. See the atlas module.
+        // Damage waits until no node at all is reserved. A damaged node may lose acknowledged
+        // writes, so every other node must be up and have them.
         if planned.fault.class() == FaultKind::Damage
             && let Some(reserved) = reservations.any_reserved(planned)
         {
@@ -88,7 +92,8 @@ impl<'a> ResolvedTargets<'a> {
             return reservations.reserve(&self.nodes, planned).map(Some);
         }
 
-        // A fault that only needs its nodes to run waits for them, but does not keep them.
+        // A fault that only needs its nodes to run waits until they are free, and releases them
+        // immediately. It does not wait for a fault with a trigger, which it may have to fire.
         if planned.fault.action.needs_running_nodes() && !reservations.has_triggered(&self.nodes) {
             drop(reservations.reserve(&self.nodes, planned)?);
         }
@@ -129,7 +134,8 @@ impl<'a> ResolvedTargets<'a> {
         targets.among(&candidates, leader, self.context.seed())
     }
 
-    /// Returns the members of the shard in focus if `scope` is sharded, and otherwise `members`.
+    /// Returns `members`, unless the nodes of `scope` host several shards. The run then acts on one
+    /// shard at a time, and the result is the members of that shard.
     fn within_shard(&self, scope: Option<&str>, members: Vec<Node>) -> Vec<Node> {
         if self.context.topology().sharding_of(scope).is_none() {
             return members;
@@ -138,7 +144,8 @@ impl<'a> ResolvedTargets<'a> {
         observer.shard_members().unwrap_or(members)
     }
 
-    /// Returns the spares that `all` includes, because they may have become members.
+    /// Returns the spares that `all` includes. A spare is not an initial member, but a membership
+    /// fault may have added it.
     fn affected_spares(&self) -> Vec<Node> {
         let fault = self.context.fault();
         let topology = self.context.topology();
@@ -177,6 +184,8 @@ impl<'a> ResolvedTargets<'a> {
         members.into_iter().take(count).collect()
     }
 
+    /// Returns the nodes that a network fault selects by a word such as `leader`, so that its
+    /// events can name them. The result is empty for all other faults.
     fn find_role_holders(&self) -> Vec<Node> {
         let fault = self.context.fault();
         match &fault.action {

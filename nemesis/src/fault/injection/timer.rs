@@ -65,7 +65,8 @@ impl<'a> HealTimer<'a> {
         self.heal_at = moment;
     }
 
-    /// Restarts the fault's duration, unless it has already been extended by the serving timeout.
+    /// Restarts the fault's duration now. This has no effect once the planned healing time is more
+    /// than the restart timeout in the past, so that a fault cannot be postponed forever.
     pub(crate) fn postpone(&mut self) {
         let latest = self.due + self.context.duration() + self.context.driver.timeouts.serving;
         let now = Instant::now();
@@ -85,8 +86,9 @@ impl<'a> HealTimer<'a> {
         }
     }
 
-    /// Waits until it is time to heal. If the fault awaits an election, the winner must be none of
-    /// the `affected` nodes, and its claim must be newer than those of `old_leaders`.
+    /// Waits until it is time to heal. If the fault awaits an election, first waits for a new
+    /// leader. That leader must not be one of the `affected` nodes, nor one of `old_leaders` that
+    /// merely repeats its claim from before the fault.
     pub(super) fn wait(&mut self, old_leaders: &[Node], affected: &[Node]) {
         if let Some(election) = self.election {
             let ended = election.wait(self.context, old_leaders, affected);

@@ -1,7 +1,8 @@
-//! Waits for the trigger of a fault.
+//! Waits for a fault's trigger: the event on a node at which the fault should happen.
 //!
-//! An exact trigger holds a node at a disk operation, a packet or a protocol event until the fault
-//! is active. A status change or a log line holds nothing, so the fault follows it with a delay.
+//! An *exact* trigger holds (blocks) the node at a disk operation, a packet or a protocol event
+//! until the fault is active. A status change or a log line holds nothing, so the fault follows it
+//! with a delay.
 
 pub(super) mod event;
 mod point;
@@ -22,8 +23,11 @@ use crate::{node::Node, trigger::Trigger};
 
 /// An armed trigger that holds the node on which it fires.
 pub(super) enum ExactTrigger<'a> {
+    /// A crash point: the moment before or after a disk operation.
     Point(PointWait<'a>),
+    /// A message that the node sends.
     Send(SendWait),
+    /// A step of the protocol that the node reports, such as a vote.
     Protocol(ProtocolWait<'a>),
 }
 
@@ -85,7 +89,8 @@ impl<'a> ExactTrigger<'a> {
 pub(super) fn release(context: FaultContext<'_>) {
     let fault = context.fault();
 
-    // The tap goes first, because it can halt a disk for as long as it is installed.
+    // The tap is the packet filter of a `Send` trigger. It halts the sender's disk when it fires,
+    // so it must be removed before the disk is released below, or it could halt the disk again.
     if let (Ok(network), Some(Trigger::Send(_))) = (context.network(), &fault.trigger) {
         network.untap(context.id());
     }
@@ -96,7 +101,7 @@ pub(super) fn release(context: FaultContext<'_>) {
         points.disarm(context.id());
     }
 
-    // A stall consists of holding the write, so only its heal releases that.
+    // The `stall` fault consists of holding the event's write, so only its heal releases that.
     if !fault.is_stall()
         && let Ok(traps) = context.protocol_traps()
     {
@@ -109,7 +114,7 @@ fn watched_targets(context: FaultContext<'_>, targets: &ResolvedTargets<'_>) -> 
     let mut watched = targets.nodes.clone();
     watched.extend(&targets.role_holders);
 
-    // A partition of named nodes has neither a node list nor a role.
+    // Both sets are empty for a partition that lists its nodes, such as `isolate n1`.
     if watched.is_empty() {
         named_or_all(context)
     } else {

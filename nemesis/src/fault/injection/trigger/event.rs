@@ -1,4 +1,5 @@
-//! Delays a fault until a node changes its status or prints a line.
+//! Delays a fault until a node changes its status or prints a line. The fault registers a *trap*,
+//! which fires when the observer of the nodes reports a matching occurrence.
 
 use std::time::Instant;
 
@@ -37,7 +38,8 @@ pub(crate) fn await_trap(
     armed: &ArmedTrap<'_>,
     deadline: Instant,
 ) -> Option<NoticedEvent> {
-    // An idle observer polls slowly. Querying the leader makes it poll quickly again.
+    // The observer polls the nodes slowly while nothing reads its results. This query makes it poll
+    // quickly again, so that a status change is noticed soon. The result is not needed.
     drop(context.current_leaders());
 
     while Instant::now() < deadline && !context.is_stopping() {

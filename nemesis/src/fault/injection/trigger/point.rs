@@ -1,11 +1,13 @@
-//! Delays a fault until one of its nodes reaches a crash point.
+//! Delays a fault until one of its nodes reaches a crash point: the moment just before or after a
+//! disk operation. A *trap* in the simulated disk holds the node there until the fault is active.
 //!
 //! ```text
 //!   arm ─▶ only rare points ─▶ any point ─▶ restart the nodes ─▶ startup ─▶ no effect
 //!                 └──────────────┴── a node is held ──────────────┴─▶ inject ─▶ release
 //! ```
 //!
-//! Most points occur only while a node starts, which is why the nodes are restarted.
+//! The trigger `at new-point` accepts only rarely reached points for the first half of its wait.
+//! Most points occur only while a node starts, so if none is reached, the nodes are restarted.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -36,7 +38,8 @@ use crate::{
 /// The time for which the first node is held, so that the fault's other nodes can reach the point.
 const STRAGGLER_TIMEOUT: Duration = Duration::from_millis(300);
 
-/// The longest wait for a rare point. A step without `for` has the duration of its whole run.
+/// The longest wait for a rare point. Half of the duration can be far too long, because a
+/// scenario's fault without a `for` clause has the duration of the whole run.
 const RARE_WAIT_MAX: Duration = Duration::from_secs(10);
 
 /// A trap for one crash point.
@@ -62,6 +65,7 @@ impl<'a> PointWait<'a> {
             return Err(Abort::skipped("crash points need the simulated disk"));
         };
         let fault = context.fault();
+        // A fault on `that` affects only the first node to reach the point.
         let wanted_count = match fault.selector {
             Some(Selector::That) => 1,
             _ => nodes.len(),
@@ -73,6 +77,8 @@ impl<'a> PointWait<'a> {
         let trap = Trap {
             trigger: trigger.clone(),
             nodes: nodes.iter().map(|node| (*node, 0)).collect(),
+            // `at new-point` skips the points that a fault of the same variety has already tested.
+            // Crashes of one node and of several count as different varieties.
             variety: format!("{} {holds_several}", fault.class().name()),
             seed: if fault.is_in_first_start() {
                 context.driver.seed
@@ -118,8 +124,8 @@ impl<'a> PointWait<'a> {
         self.wait_in_restart(recorder)
     }
 
-    /// Starts the nodes that are not running yet, and waits for the point. The caller of the
-    /// injector completes the first start, so the nodes stay down after the crash.
+    /// Starts the nodes that are not running yet, and waits for the point while the cluster starts
+    /// for the first time. The nodes stay down after the crash, until the harness starts them.
     fn wait_in_first_start(&self, recorder: &mut Recorder) -> Result<Waited, Abort> {
         let processes = self.context.processes()?;
         let started = Instant::now();
@@ -138,7 +144,7 @@ impl<'a> PointWait<'a> {
     }
 
     /// Kills and restarts as many nodes as should reach the point, and waits for it while they
-    /// start. The restart disturbs the cluster, so it belongs to the fault's window.
+    /// start. The restart disturbs the cluster, so the fault is reported as active from then on.
     fn wait_in_restart(&self, recorder: &mut Recorder) -> Result<Waited, Abort> {
         let context = self.context;
         let processes = context.processes()?;
@@ -178,6 +184,7 @@ impl<'a> PointWait<'a> {
         Ok(Waited::Missed(failures.conclude(effect)))
     }
 
+    /// Returns all of the fault's nodes, or a random one if only one should reach the point.
     fn nodes_to_restart(&self) -> BTreeSet<Node> {
         if self.wanted_count != 1 {
             return self.nodes.clone();

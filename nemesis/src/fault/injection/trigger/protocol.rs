@@ -1,7 +1,8 @@
-//! Delays a fault until one of its nodes reports a protocol event.
+//! Delays a fault until one of its nodes reports a protocol event, such as a vote.
 //!
-//! The event is recorded, and its `write` does not return until the fault is active. The thread
-//! that took the step can therefore do nothing in between.
+//! A node reports an event by writing a line to a file that ordeal serves. A *trap* keeps that
+//! `write` from returning until the fault is active, so the reporting thread can do nothing between
+//! the event and the fault.
 
 use std::collections::BTreeSet;
 
@@ -45,6 +46,7 @@ impl<'a> ProtocolWait<'a> {
         })
     }
 
+    /// Waits until the trap holds a write or `timer` is over. Records the event in `origin`.
     pub(super) fn wait(&self, timer: &HealTimer<'_>, origin: &mut Origin) -> Waited {
         while !timer.is_over() {
             if let Some(event) = self.traps.await_held(self.fault_id, POLL_INTERVAL) {

@@ -1,6 +1,7 @@
 //! Delays a fault until one of its nodes has sent a message.
 //!
-//! The switch forwards that packet and withholds all later ones from the node. For a crash, the
+//! The switch, ordeal's user-space network, passes every packet to a filter called a *tap*. This
+//! tap forwards the awaited packet and withholds all later ones from that node. For a crash, the
 //! node's disk operations stop as well. Nothing that the node does between the packet and the fault
 //! can therefore be observed.
 
@@ -67,6 +68,7 @@ impl SendWait {
         Ok(Self { tap })
     }
 
+    /// Waits until the packet is delivered or `timer` is over. Records the packet in `origin`.
     pub(super) fn wait(&self, timer: &HealTimer<'_>, origin: &mut Origin) -> Waited {
         while !timer.is_over() {
             if let Some(packet) = self.tap.await_delivery(POLL_INTERVAL) {
@@ -86,6 +88,7 @@ impl SendWait {
 struct SendTap {
     fault_id: u32,
     trigger: SendTrigger,
+    /// The simulated disk's interface for finding unsynced writes and halting a node, if any.
     points: Option<Arc<CrashPoints>>,
     /// Whether the sender's disk operations stop at the packet as well.
     halts_disk: bool,
@@ -116,6 +119,7 @@ impl Tap for SendTap {
         let Some(sender) = segment.edge.from.node() else {
             return TapVerdict::Forward;
         };
+        // Once the trigger has fired, only its sender is silenced.
         match state.sent {
             Some(sent) if sent.sender == sender => return TapVerdict::Withhold,
             Some(_) => return TapVerdict::Forward,
@@ -143,6 +147,7 @@ impl Tap for SendTap {
         {
             points.halt(self.fault_id, sender);
         }
+        // The switch forwards the packet, and reports its arrival time to `delivers_at`.
         TapVerdict::Track
     }
 
