@@ -86,7 +86,8 @@ pub(crate) enum Backend {
 
 /// Declares all faults, grouped by class.
 ///
-/// A class has a variant of `FaultKind`, a name, a description, and these columns:
+/// A class is a group of related faults, such as all partitions. It has a variant of `FaultKind`, a
+/// name, a description, and these columns:
 ///
 /// - `backend`: its [`Backend`].
 /// - `needs_kill`: whether its faults also kill processes, so that the class `kill` must be

@@ -19,8 +19,7 @@ use crate::{
 
 /// Usage examples for a parse error. The message adds the first and the last backtick.
 const FORM: &str = "gate n1` or `gate n1 -> n2 n3` or `gate n1 -> n2, n3";
-/// The interval between checks for the first held message. It can be long, because the steps of a
-/// scenario do not wait for a gate's confirmation.
+/// The interval between checks for the first held message. It delays only the confirmation.
 const POLL_INTERVAL: Duration = Duration::from_millis(30);
 
 /// A fault that holds messages until it is healed, or until steps release them.

@@ -1,4 +1,8 @@
-//! The faults that apply to one cluster, and the notation that refers to its roles.
+//! Parses faults for one particular cluster, whose target may declare roles, groups and faults.
+//!
+//! Users may write those names in a fault, as in `isolate router`. This module rewrites them to the
+//! stored notation, and works out the fault's *scope*: the role or group within which words such as
+//! `leader` are resolved, as in `kill leader of shard1`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -37,7 +41,7 @@ pub struct CustomDeclaration {
     pub nodes: String,
     /// Whether the nodes may exit or stop serving.
     pub may_stop: bool,
-    /// What it does to the stored data, if it is an operation that faults should interrupt.
+    /// The effect on the stored data, if this is an operation that other faults should interrupt.
     pub kind: Option<DataOperation>,
 }
 
@@ -56,7 +60,8 @@ pub enum DataOperation {
 pub fn is_reserved(word: &str) -> bool {
     const OTHERS: &str =
         "of in on at after before any that ahead clients leaders follower rest partition";
-    // Released targets may use this name. A custom fault that has it hides the built-in one.
+    // `stall` is a keyword, but existing targets may already use it as a name, so it stays allowed.
+    // A custom fault with that name hides the built-in one.
     if word == "stall" {
         return false;
     }
@@ -125,6 +130,7 @@ impl ClusterModel {
         ))
     }
 
+    /// Returns a suffix for error messages that lists the cluster's roles and custom faults.
     fn names_hint(&self) -> String {
         let names = self.topology.names();
         let roles = (names.len() > 1).then(|| format!("; the roles are {}", joined(names, ", ")));
@@ -150,6 +156,8 @@ impl ClusterModel {
             _ => {}
         }
 
+        // Replace each role or group with its nodes. A word's meaning depends on the previous one,
+        // which is empty for the keyword.
         let previous = [""].into_iter().chain(words.iter().copied());
         let expanded = words.iter().zip(previous).map(|(word, previous)| {
             let name = word.trim_end_matches(',');
@@ -180,30 +188,38 @@ impl ClusterModel {
         let is_listed = matches!(fault.targets(), Some(Targets::Nodes(_)));
         let required = self.required_scope(&mut fault)?;
         if let Some(required) = required {
-            let mut nodes = fault.named();
-            if let Some(scope) = &fault.scope {
-                nodes.extend(topology.members(Some(scope)));
-            }
-            let is_outside = |node: &Node| !topology.contains(required, *node);
-            if let Some(node) = nodes.into_iter().find(is_outside) {
-                return Err(format!(
-                    "it applies only to {required}, which {node} does not belong to"
-                ));
-            }
+            self.check_within(&fault, required)?;
         }
 
-        // A list of nodes needs no scope, unless the fault must also find their leader.
-        let is_relative = !is_listed || fault.class().uses_admin_commands();
-        let implied = if is_relative { required } else { None };
-        let implied = implied.or(fault.needs_leader().then(|| topology.group(None)));
+        // A fault that lists its nodes needs no scope, unless it is an admin command, which must
+        // find their leader. Without a required scope, `leader` refers to the default group.
+        let needs_scope = !is_listed || fault.class().uses_admin_commands();
+        let declared_scope = if needs_scope { required } else { None };
+        let default_group = fault.needs_leader().then(|| topology.group(None));
         if topology.roles.len() > 1 && fault.scope.is_none() {
-            fault.scope = implied.map(str::to_owned);
+            fault.scope = declared_scope.or(default_group).map(str::to_owned);
         }
         Ok(fault)
     }
 
-    /// Returns the role or group to which `fault` is limited, if any. Completes a custom fault from
-    /// its declaration.
+    /// Checks that the named nodes and the scope of `fault` are in the role or group `required`.
+    fn check_within(&self, fault: &FaultSpec, required: &str) -> Result<(), String> {
+        let mut nodes = fault.named();
+        if let Some(scope) = &fault.scope {
+            nodes.extend(self.topology.members(Some(scope)));
+        }
+
+        let is_outside = |node: &Node| !self.topology.contains(required, *node);
+        match nodes.into_iter().find(is_outside) {
+            Some(node) => Err(format!(
+                "it applies only to {required}, which {node} does not belong to"
+            )),
+            None => Ok(()),
+        }
+    }
+
+    /// Returns the role or group to which `fault` is limited, if any. For a custom fault, also
+    /// copies `may_stop` from its declaration.
     fn required_scope(&self, fault: &mut FaultSpec) -> Result<Option<&str>, String> {
         let first = fault.named().pop_first();
         let named_role = first.map(|node| self.topology.role_of(node).name.as_str());
@@ -220,6 +236,7 @@ impl ClusterModel {
                 Ok(Some(&declaration.role))
             }
             ActionSpec::Version(change) => {
+                // If the fault implies no role, use the first one that can be upgraded.
                 let wanted = fault.scope.as_deref().or(named_role);
                 let mut roles = self.upgrades.iter();
                 match roles.find(|(role, _)| wanted.is_none_or(|wanted| wanted == *role)) {

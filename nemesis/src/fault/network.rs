@@ -1,7 +1,8 @@
-//! The steps that faults share if they install rules in the network backend.
+//! Steps that are shared by the faults that install rules in the network backend.
 //!
-//! An installation can fail halfway, and another program can remove the rules. The functions here
-//! decide whether a fault is still active after such an error.
+//! A partition is given as a `Grudge`, the set of directed edges that it blocks. An installation
+//! can fail halfway, and another program can remove the rules. The functions here decide whether a
+//! fault is still active after such an error.
 
 use std::{collections::BTreeSet, time::Instant};
 
@@ -21,8 +22,8 @@ pub(super) struct RemovedPartition {
     pub(super) healed: bool,
 }
 
-/// Blocks the edges of `grudge`, and passes `announced` on. If that fails, the fault ends as
-/// [`failed_install`] describes.
+/// Blocks the edges of `grudge`, and returns `announced` with the id of the partition. It takes
+/// `announced` by value because a failure ends the fault, as [`failed_install`] describes.
 pub(super) fn install_partition<'a>(
     announced: Injection<'a, Announced>,
     network: &dyn Network,

@@ -69,14 +69,14 @@ impl Scope {
         let pairs: Vec<Edge> = match self {
             Self::Around(targets) => {
                 let around = targets.resolve(count, leader, seed);
-                let others = |node: Node| Node::first(count).map(move |to| Edge::new(node, to));
-                let out = around.into_iter().flat_map(others);
-                out.flat_map(|edge| [edge, edge.reversed()]).collect()
+                let to_all = |node: Node| Node::first(count).map(move |to| Edge::new(node, to));
+                let outgoing = around.into_iter().flat_map(to_all);
+                outgoing.flat_map(|edge| [edge, edge.reversed()]).collect()
             }
             Self::Between { from, to } => product(from, to).collect(),
         };
-        let between_two = pairs.into_iter().filter(|edge| edge.from != edge.to);
-        between_two.collect()
+        let without_loops = pairs.into_iter().filter(|edge| edge.from != edge.to);
+        without_loops.collect()
     }
 
     /// Returns the nodes that the scope names explicitly.
@@ -104,8 +104,10 @@ impl fmt::Display for Scope {
     }
 }
 
+/// Usage examples for a parse error. The message adds the first and the last backtick.
 const FORM: &str = "packets n1 n2: delay 50ms` or `packets leader: loss 20%` or \
                     `packets clients -> n1: rate 1mbit";
+/// Usage examples for a scope that names `clients` without a direction.
 const CLIENTS: &str = "packets clients -> n1: loss 20%` (`clients` requires a direction) or \
                        `packets n1 n2 -> clients: delay 50ms";
 

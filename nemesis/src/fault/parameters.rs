@@ -5,9 +5,10 @@ use std::{collections::BTreeSet, fmt};
 use super::{notation::NotationError, target::Targets};
 use crate::node::{Edge, Endpoint, Node};
 
-/// The interface of every parameter type in the fault table.
+/// The interface of every parameter type in the table of faults in `fault.rs`. The default methods
+/// suit a fault that stops the processes of its target nodes.
 pub(crate) trait FaultParameters: fmt::Display {
-    /// Parses `rest`, the text after the fault's keyword.
+    /// Parses `rest`, the text after the fault's keyword `word`.
     fn read(word: &str, rest: &str) -> Result<Self, NotationError>
     where
         Self: Sized;
@@ -60,6 +61,7 @@ pub(crate) enum InvalidFault {
 }
 
 impl InvalidFault {
+    /// Returns `Ok` if `has_effect`, and otherwise the error for a fault without any effect.
     pub(super) fn no_op_unless(has_effect: bool) -> Result<(), Self> {
         if has_effect { Ok(()) } else { Err(Self::NoOp) }
     }

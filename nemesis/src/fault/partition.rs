@@ -69,8 +69,9 @@ pub enum Shape {
 }
 
 impl Shape {
-    /// Returns the edges to block in a cluster of `count` nodes. The role `leader` is the first of
-    /// `leaders`. Returns `None` if the shape needs a leader and `leaders` is empty.
+    /// Returns the grudge, which is Jepsen's term for the set of edges to block, in a cluster of
+    /// `count` nodes. The role `leader` is the first of `leaders`. Returns `None` if the shape
+    /// needs a leader and `leaders` is empty.
     pub fn grudge(&self, count: u16, leaders: &[Node]) -> Option<Grudge> {
         let leader = leaders.first().copied();
         Some(match self {
@@ -182,6 +183,7 @@ impl FaultParameters for Shape {
 
 const BRIDGE: &str = "bridge n1 n2 | n3 | n4 n5";
 
+/// Parses the three disjoint sets of nodes of a `bridge`.
 fn bridge(text: &str) -> Result<Shape, NotationError> {
     let (left, rest) = text.split_once('|').ok_or(NotationError::Form(BRIDGE))?;
     let [middle, right] = sides(rest, "|", BRIDGE)?;

@@ -96,6 +96,8 @@ macro_rules! notation {
 
 use notation;
 
+/// Parses text such as `n1 n2: 20%` into the targets and a number within `range`. If `unit` is
+/// `ms`, the number may be any duration. `form` is the usage example for the error.
 fn targets_and_number<T: TryFrom<u32> + PartialOrd>(
     text: &str,
     range: RangeInclusive<T>,
@@ -116,7 +118,8 @@ fn targets_and_number<T: TryFrom<u32> + PartialOrd>(
     Ok((targets, number.ok_or_else(error)?))
 }
 
-/// Builds a generator whose faults pick among the nodes that no other process fault affects.
+/// Builds a generator of random faults that pick among the available nodes: those that no other
+/// process fault in the schedule affects.
 const fn on_available_nodes(class: FaultKind, draw: fn(&mut Draw<'_>) -> ActionSpec) -> Generator {
     Generator::new(class, BlastRadius::Some, draw)
 }
@@ -136,6 +139,7 @@ fn some_or_leader(draw: &mut Draw<'_>) -> Targets {
     }
 }
 
+/// Narrows a generated parameter, such as a percentage or a number of kills.
 fn to_u8(number: u64) -> u8 {
     u8::try_from(number).expect("the value is at most 100")
 }

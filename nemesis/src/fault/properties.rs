@@ -14,20 +14,22 @@ use super::{
     AdminFault, Shape, Shaping, Targets,
 };
 
-/// The feature of the network backend that a fault needs. Iptables has only rules.
+/// The feature of the network backend that a fault needs. The iptables backend has only `Effects`,
+/// whereas the switch, ordeal's user-space network, has all three.
 #[derive(Clone, Copy)]
 pub(crate) enum NetworkFeature<'a> {
     /// Rules that apply these effects to packets.
     Effects(&'a Shaping),
     /// A tap, which inspects single packets.
     Tap,
-    /// Gates, which only the switch has.
+    /// Gates, which hold whole messages until they are released.
     Gates,
 }
 
 impl ActionSpec {
     /// Returns true if the fault takes its nodes out of the cluster in one instant. Only such a
-    /// fault can wait for a packet or a protocol event, or target `ahead`.
+    /// fault can wait for a packet or a protocol event, or target `ahead`, which is the leader with
+    /// its most advanced followers.
     pub(crate) fn is_instant_outage(&self) -> bool {
         match self {
             Kill(_) | Pause(_) | Partition(_) | PowerLoss(_) => true,
@@ -62,7 +64,8 @@ impl ActionSpec {
         }
     }
 
-    /// Returns true if the fault's nodes and edges do not show whether a majority can serve.
+    /// Returns true if the fault may keep the cluster from serving although a majority is up and
+    /// connected.
     pub fn may_block_any_majority(&self) -> bool {
         match self {
             // A chase deposes each leader before it can serve. A leader with a stalled thread may
@@ -123,8 +126,9 @@ impl ActionSpec {
         }
     }
 
-    /// Returns true if the doctor gets the fault as it is, to probe the backends that a plan needs.
-    /// Otherwise the fault is left out, or replaced by others that need the same backends.
+    /// Returns true if the doctor, which tests whether this machine can run a plan, can test the
+    /// fault directly. Otherwise the fault is left out of that test, or replaced by others that
+    /// need the same backends.
     pub(crate) fn is_passed_to_doctor(&self) -> bool {
         match self {
             Chase(_) | Gate(_) | Hold(_) | Propose(_) | Stall(_) => false,
@@ -134,8 +138,8 @@ impl ActionSpec {
         }
     }
 
-    /// Returns true if the rules for overlapping faults treat this one as a restart of its nodes,
-    /// or as a partition if it stops no process. Otherwise they look at the fault itself.
+    /// Returns true if the rules for which faults may overlap do not know this fault. They then use
+    /// a substitute, its footprint: a restart of its nodes, or a partition if it stops no process.
     pub(crate) fn has_approximate_footprint(&self) -> bool {
         match self {
             Chase(_) | Custom(_) | Gate(_) | Hold(_) | Propose(_) | Version(_) => true,

@@ -1,9 +1,12 @@
-//! A fault together with the role or group in which its nodes are chosen, as in `kill leader of
-//! shard1`.
+//! A complete fault: its action, and the optional parts that say where and when it happens.
 //!
 //! ```text
 //!   KEYWORD NODES [of SCOPE][: PARAMETERS] [in AIM] [TRIGGER]
 //! ```
+//!
+//! The *scope* is the role or group in which nodes are chosen, as in `kill leader of shard1`. The
+//! *aim* selects the files to damage, as in `in wal/*.log tail`. The *trigger* is an event to wait
+//! for, as in `after send`.
 
 use std::{collections::BTreeSet, fmt, str::FromStr};
 
@@ -34,7 +37,7 @@ pub struct FaultSpec {
     /// The selector, if the notation has `that` or `ahead`. `action` then stores `leader` in its
     /// place.
     pub selector: Option<Selector>,
-    /// The place of damage, if it is aimed.
+    /// The files and the region to damage, if the notation names them.
     pub aim: Option<Aim>,
 }
 
@@ -86,6 +89,7 @@ impl FaultSpec {
         }
         .to_string();
 
+        // Editing the notation and parsing it again works for every kind of fault.
         let words = unscoped.split_inclusive([' ', ':']).map(|word| {
             match word.trim_end_matches([' ', ':']) {
                 role @ ("leader" | "leaders") => word.replace(role, &node.to_string()),
@@ -130,8 +134,9 @@ impl FaultSpec {
         matches!(self.trigger, Some(Trigger::Protocol(..)))
     }
 
-    /// Returns true for a crash at an exact trigger, whose nodes do not stay down. A crash
-    /// of `ahead` lasts, because the other nodes are meant to continue without them.
+    /// Returns true if the crashed nodes restart immediately instead of staying down. They do after
+    /// a crash at an exact trigger: a disk operation, a packet or a protocol event. A crash of
+    /// `ahead` is the exception, because the other nodes are meant to continue without them.
     pub(crate) fn restarts_at_once(&self) -> bool {
         let is_exact = !matches!(self.trigger, None | Some(Trigger::Event(..)));
         self.is_crash() && is_exact && self.selector != Some(Selector::Ahead)
@@ -159,7 +164,8 @@ impl FaultSpec {
             || matches!(self.trigger, Some(Trigger::Send(_)))
     }
 
-    /// Returns the reason that the action does not go with the other parts, if there is one.
+    /// Returns the reason that the action cannot be combined with the fault's aim, trigger or
+    /// selector, if there is one.
     fn conflict(&self) -> Option<&'static str> {
         use DiskFaultKind::{FsyncError, Full, WriteError};
         let is_disk_error = matches!(self.disk_fault_kind(), Some(WriteError | FsyncError | Full));
@@ -216,6 +222,7 @@ impl FaultSpec {
         targets.map_or_else(BTreeSet::new, |targets| targets.possible(count))
     }
 
+    /// Returns the nodes that the notation names explicitly, such as `n1`.
     pub(crate) fn named(&self) -> BTreeSet<Node> {
         self.action.parameters().named()
     }
@@ -227,6 +234,8 @@ impl FaultSpec {
     /// Returns the fault with each named node replaced by `rename`, which may also drop it. Returns
     /// `None` if the remaining nodes do not make a fault.
     pub(crate) fn renamed(&self, rename: impl Fn(Node) -> Option<Node>) -> Option<Self> {
+        // Edit the notation word by word, and keep the punctuation after each node's name. The
+        // trigger is left alone, because its log text or path may look like a name.
         let text = self.to_string();
         let (text, trigger) = Trigger::split(&text);
         let words = text.split(' ').map(|word| {
@@ -258,6 +267,7 @@ impl fmt::Display for FaultSpec {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut text = self.action.to_string();
         if let Some(selector) = self.selector {
+            // The action stores the selector as `leader`, so put the selector's word back.
             let (head, tail) = text.rsplit_once(" leader").unwrap_or((&text, ""));
             text = format!("{head} {}{tail}", selector.name());
         }

@@ -1,4 +1,5 @@
-//! The nodes that a fault targets, given by name or by role.
+//! The nodes that a fault targets. They are given by name, or by a word such as `leader` or
+//! `minority`, which this file calls a *role*.
 
 use std::{collections::BTreeSet, fmt};
 
@@ -119,7 +120,7 @@ impl fmt::Display for Targets {
     }
 }
 
-/// Parses a role or a list of node names.
+/// Parses a role or a list of node names. `form` is the usage example for the error.
 pub(super) fn targets(text: &str, form: &'static str) -> Result<Targets, NotationError> {
     match ROLES.into_iter().find(|(role, _)| *role == text) {
         Some((_, targets)) => Ok(targets),

@@ -78,7 +78,8 @@ pub struct FaultReport {
     pub healed: bool,
     /// The node and pid of each process that was exposed to the fault, for example because one of
     /// its disk requests failed. The checks use this list to decide whether the fault explains a
-    /// process's exit or stall. Only faults that can make a process exit, and clock faults, fill it.
+    /// process's exit or stall. It is filled only by clock faults and by faults that can make a
+    /// process exit.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub met_by: Vec<(Node, u32)>,
     /// The time at which the injection began, or `None` if `met_by` is empty. A fault is applied to

@@ -1,5 +1,9 @@
-//! Random generators for packet faults. Intensities range from mild, like the defaults of Jepsen's
+//! Generators of random packet faults. Intensities range from mild, like the defaults of Jepsen's
 //! packet nemesis, to severe.
+//!
+//! A generator picks a `point` on a scale with three presets, and `point.of` reads a parameter from
+//! its three preset values at that point. Most runs pick one of the presets, whereas the `swarm`
+//! nemesis also picks points between them. Rates of packets are given in parts per million.
 
 use crate::fault::{
     ActionSpec, FaultKind, PacketEffect, Packets, Scope,
@@ -19,6 +23,7 @@ pub(crate) use effect;
 
 /// Generates a fault with the single `effect` at a random intensity.
 pub(crate) fn one(draw: &mut Draw<'_>, effect: PacketEffect) -> ActionSpec {
+    // Each effect has its own random stream. Those below 10 belong to other faults.
     let point = draw.point(StrengthStream(10 + effect as u64), 3);
     let value = match effect {
         PacketEffect::Delay => {
@@ -37,7 +42,7 @@ pub(crate) fn one(draw: &mut Draw<'_>, effect: PacketEffect) -> ActionSpec {
 }
 
 /// Combinations of effects that resemble a long-distance link, a bad cable or a congested link. A
-/// swarm interpolates the parameters.
+/// `swarm` run instead combines delay, loss, duplication and reordering at a random intensity.
 pub(crate) const FLAKY: Generator = packets(|draw| {
     const PRESETS: [&str; 3] = [
         "delay 100ms ±30ms, loss 2%",
@@ -49,14 +54,17 @@ pub(crate) const FLAKY: Generator = packets(|draw| {
         let index = usize::try_from(point.of(&[0, 1, 2])).expect("the index is at most 2");
         return around(draw, PRESETS[index]);
     }
-    let [delay, jitter] = [[5, 20, 100], [5, 10, 30]].map(|ms: [u64; 3]| point.of(&ms));
-    let [loss, others] = [[10_000, 20_000, 50_000], [20_000, 50_000, 100_000]]
-        .map(|shares: [u64; 3]| percent(point.of(&shares)));
+
+    let delay = point.of(&[5, 20, 100]);
+    let jitter = point.of(&[5, 10, 30]);
+    let loss = percent(point.of(&[10_000, 20_000, 50_000]));
+    let others = percent(point.of(&[20_000, 50_000, 100_000]));
     let shaping =
         format!("delay {delay}ms ±{jitter}ms, loss {loss}, duplicate {others}, reorder {others}");
     around(draw, &shaping)
 });
 
+/// Builds a generator of packet faults, which need two nodes and take none down.
 pub(crate) const fn packets(draw: fn(&mut Draw<'_>) -> ActionSpec) -> Generator {
     Generator::new(FaultKind::Packet, BlastRadius::NoNodes, draw).at_least(2)
 }

@@ -1,5 +1,5 @@
 //! Injection of packet faults. A fault is confirmed once each of its effects, such as delay or
-//! loss, has affected a packet.
+//! loss, has affected a packet. The network backend calls these effects a *shaping*.
 
 use std::collections::BTreeSet;
 
@@ -19,6 +19,7 @@ use crate::{
     text::{counted, joined},
 };
 
+/// Applies the fault's effects to its edges, and removes them after its duration.
 pub(crate) fn inject(pending: Injection<'_, Pending>, fault: &Packets) -> FaultResult {
     let context = pending.context;
     let Packets { scope, shaping } = fault;
@@ -53,7 +54,8 @@ pub(crate) fn inject(pending: Injection<'_, Pending>, fault: &Packets) -> FaultR
 }
 
 /// Polls the packet counts until it is time to heal, and confirms the fault once every effect has
-/// hit a packet. Until then, applies stimuli.
+/// hit a packet. Until then, periodically applies a stimulus: an action that provokes the missing
+/// traffic.
 fn await_effects(
     active: &mut Injection<'_, Active>,
     network: &dyn Network,
@@ -63,6 +65,7 @@ fn await_effects(
     let senders = senders(edges);
     let mut stimuli = StimulusSchedule::new(active.context);
     loop {
+        // Nodes that other faults keep down send nothing, so the duration starts again.
         active.timer.postpone_if_down(&senders);
         if active.timer.is_over() {
             return;
@@ -86,6 +89,8 @@ fn await_effects(
         active.context.wait_for(network.look_interval());
         let round = stimuli.poll();
         if let Some((counts, round)) = counts.zip(round) {
+            // `refuse` affects only new connections, so make the nodes reconnect. On idle edges, an
+            // election produces traffic.
             if counts.missing().contains(&PacketEffect::Refuse) {
                 stimulus::reset_connections(active, network, edges);
             } else if is_idle {

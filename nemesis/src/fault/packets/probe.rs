@@ -1,4 +1,5 @@
-//! Probes that test each packet effect on any network backend.
+//! Tests whether a network backend supports each packet effect on this machine. Each test installs
+//! one effect, written as a *shaping* such as `loss 100%`, and sends traffic through it.
 //!
 //! Loss is detected without a timeout. A marker datagram sent after healing arrives after every
 //! earlier datagram that will ever arrive.
@@ -32,6 +33,7 @@ pub(crate) const PACKETS: Probe = Probe {
     },
 };
 
+/// The test of one effect. It returns a description of what it observed.
 type Attempt = fn(&ProbeSockets<'_>) -> ProbeResult;
 
 /// Returns the description and the test function for `effect`.
@@ -165,12 +167,13 @@ fn corrupt(sockets: &ProbeSockets) -> ProbeResult {
         (0..SENT).try_for_each(|_| sockets.send(b"broken"))?;
         await_hits(sockets, PacketEffect::Corrupt, SENT as u64)
     })?;
+    // Count the corrupted datagrams that arrive before the marker.
     sockets.send(b"fence")?;
     let mut arrived = 0;
     while sockets.receive()? != b"fence" {
         arrived += 1;
     }
-    // A bit flip in the source MAC address is not covered by any checksum.
+    // A few may arrive, because no checksum covers a flipped bit in the source MAC address.
     if arrived < SENT / 2 {
         Ok(format!(
             "the receiver dropped all but {arrived} of {SENT} corrupted datagrams"

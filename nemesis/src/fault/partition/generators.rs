@@ -1,4 +1,7 @@
-//! Random generators for partitions.
+//! Generators of random partitions, for the planner's schedules.
+//!
+//! Each builds a fault from `draw`, which makes the random choices and has a `view` of the planned
+//! cluster state. `at_least` gives the smallest cluster in which the partition blocks anything.
 
 use std::collections::BTreeSet;
 
@@ -13,6 +16,7 @@ use crate::{
     topology::minority,
 };
 
+/// Splits the cluster into two sides whose sizes differ by at most one.
 pub(crate) const HALVES: Generator =
     partition(|draw| halves(draw, usize::from(draw.view.count / 2))).at_least(2);
 
@@ -34,12 +38,14 @@ pub(crate) const ISOLATE_LEADER: Generator = Generator {
 pub(crate) const ISOLATE_LEADERS: Generator =
     partition(|_| ActionSpec::Partition(Shape::IsolateLeaders)).at_least(2);
 
+/// Arranges the nodes in a random ring, in which each reaches only its neighbors.
 pub(crate) const RING: Generator = partition(|draw| {
     let order = Node::shuffled(draw.view.count, draw.rng);
     ActionSpec::Partition(Shape::MajoritiesRing(order))
 })
 .at_least(4);
 
+/// Blocks the packets from one side to the other, but not the reverse.
 pub(crate) const ONE_WAY: Generator = partition(|draw| {
     // Every node, including the leader, is on one of the sides, so traffic crosses the partition.
     let senders = draw.rng.random_range(1..usize::from(draw.view.count));
@@ -55,13 +61,12 @@ pub(crate) const ONE_WAY: Generator = partition(|draw| {
 })
 .at_least(2);
 
+/// Splits the cluster into two sides, and one node that stays connected to both.
 pub(crate) const BRIDGE: Generator = partition(|draw| {
     let (left, rest) = draw.split(minority(draw.view.count.into()));
-    let middle = rest
-        .iter()
-        .copied()
-        .nth(draw.rng.random_range(0..rest.len()));
-    let middle: BTreeSet<Node> = middle.into_iter().collect();
+    let middle_index = draw.rng.random_range(0..rest.len());
+    let middle_node = rest.iter().copied().nth(middle_index);
+    let middle: BTreeSet<Node> = middle_node.into_iter().collect();
     let right = &rest - &middle;
     ActionSpec::Partition(Shape::Bridge {
         left,
@@ -71,6 +76,7 @@ pub(crate) const BRIDGE: Generator = partition(|draw| {
 })
 .at_least(3);
 
+/// Cuts the clients off from some nodes. Replication continues, so this may overlap disk damage.
 pub(crate) const CLIENTS: Generator = Generator {
     is_damage_safe: true,
     ..partition(|draw| {

@@ -1,4 +1,5 @@
-//! Injection of partitions. A partition is confirmed once it has dropped a packet.
+//! Injection of partitions. A partition blocks a set of directed edges, which Jepsen calls a
+//! *grudge*, and is confirmed once it has dropped a packet.
 
 use std::collections::BTreeSet;
 
@@ -18,6 +19,7 @@ use crate::{
     proof::{Confirmation, FaultEffect},
 };
 
+/// Blocks the edges of `shape`, and unblocks them after the fault's duration.
 pub(crate) fn inject(pending: Injection<'_, Pending>, shape: &Shape) -> FaultResult {
     let grudge = blocked_edges(&pending, shape);
     if grudge.is_empty() {
@@ -55,7 +57,8 @@ fn blocked_edges(pending: &Injection<'_, Pending>, shape: &Shape) -> Grudge {
     let node_count = pending.context.node_count();
     let targets = pending.targets;
 
-    // The nodes of `isolate ahead` stay connected to each other.
+    // `isolate ahead` cuts off the leader together with its most advanced followers. They stay
+    // connected to each other, so the cluster is split into two sides.
     if pending.context.fault().selector == Some(Selector::Ahead) {
         let is_ahead = |node: &Node| targets.role_holders.contains(node);
         let (ahead, rest) = Node::first(node_count).partition(is_ahead);
@@ -78,6 +81,7 @@ fn await_first_drop(
     let senders = senders(&edges);
     let mut stimuli = StimulusSchedule::new(active.context);
     loop {
+        // Nodes that other faults keep down send nothing, so the duration starts again.
         active.timer.postpone_if_down(&senders);
         if active.timer.is_over() {
             return;

@@ -1,5 +1,5 @@
-//! The partition probe: checks that a datagram is dropped during a partition and delivered before
-//! and after it.
+//! Tests whether this machine supports partitions: a datagram must be dropped during a partition,
+//! and delivered before and after it.
 
 use std::{net::TcpStream, time::Duration};
 
@@ -31,17 +31,20 @@ pub(crate) fn cut(network: &dyn Network, budget: &ProbeBudget) -> ProbeResult {
             .is_ok_and(|dropped| dropped.total() > 0)
     };
     let drop_result = budget.until("the partition did not drop a datagram", has_dropped);
+
+    // The partition is removed even if the test has failed.
     let _ = network.heal(cut)?;
     drop_result?;
     sockets.expect(b"after", 1)?;
     Ok("a datagram was dropped during the partition, and one arrived after healing".to_owned())
 }
 
-/// Checks that a partition drops an attempt to connect. The relay treats TCP apart from UDP.
+/// Checks that a partition drops an attempt to connect. The relay, which is the network backend for
+/// runs without namespaces, handles TCP separately from UDP and so needs this second test.
 pub(crate) fn cut_stream(network: &dyn Network, budget: &ProbeBudget) -> ProbeResult {
     let (_listener, address) = listen(network)?;
     let cut = network.cut(&[Edge::new(Endpoint::Clients, N1)].into_iter().collect())?;
-    // The loopback interface responds immediately, if it responds at all.
+    // Only the first packet matters, which the partition should drop, so 1 ms is long enough.
     let attempt = TcpStream::connect_timeout(&address, Duration::from_millis(1));
     let has_dropped = || {
         network

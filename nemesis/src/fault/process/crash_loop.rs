@@ -32,6 +32,7 @@ notation! {
     "crash-loop n1: 5` (2 to 1000 kills) or `crash-loop leader: 3"
 }
 
+/// Generates crash loops of 3 to 10 kills, on a minority of the nodes or on the leader.
 pub(crate) const SOME: Generator = Generator {
     duration: DurationRule::UntilServing,
     ..on_available_nodes(FaultKind::CrashLoop, |draw| {
@@ -42,6 +43,7 @@ pub(crate) const SOME: Generator = Generator {
     })
 };
 
+/// Kills the target nodes, and kills each again whenever it serves. Healing lets them run.
 pub(crate) fn inject(pending: Injection<'_, Pending>, fault: &CrashLoop) -> FaultResult {
     let context = pending.context;
     let nodes = &pending.targets.nodes;
@@ -120,6 +122,7 @@ fn kill_again(
     Ok(())
 }
 
+/// The test of whether this machine supports the fault.
 pub(crate) const PROBE: Probe = Probe {
     mechanism: "SIGKILL through a pidfd",
     description: "kill and restart a process three times",

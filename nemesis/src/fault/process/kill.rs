@@ -11,6 +11,7 @@ use crate::{
     text::spaced,
 };
 
+/// Generates kills of up to a minority of the nodes, for random schedules.
 pub(crate) const SOME: Generator =
     on_available_nodes(FaultKind::Kill, |draw| ActionSpec::Kill(draw.some()));
 
@@ -19,6 +20,7 @@ pub(crate) const LEADER: Generator =
 
 pub(crate) const ALL: Generator = on_any_node(FaultKind::Kill, |_| ActionSpec::Kill(Targets::All));
 
+/// Kills the target nodes, and restarts them after the fault's duration.
 pub(crate) fn inject(pending: Injection<'_, Pending>, _: &Targets) -> FaultResult {
     let context = pending.context;
     let nodes = &pending.targets.nodes;
@@ -38,6 +40,7 @@ pub(crate) fn inject(pending: Injection<'_, Pending>, _: &Targets) -> FaultResul
     Ok(failures.confirm(Confirmation::Killed { processes: killed }))
 }
 
+/// The test of whether this machine supports the fault.
 pub(crate) const PROBE: Probe = Probe {
     mechanism: "SIGKILL through a pidfd",
     description: "kill a process and start a replacement",

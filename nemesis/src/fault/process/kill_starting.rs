@@ -42,6 +42,7 @@ notation! {
     "kill-starting n1: 20ms` (1ms to 10000ms) or `kill-starting all: 5ms"
 }
 
+/// Generates kills within 2 to 50 ms of a start, on a minority of the nodes or on the leader.
 pub(crate) const SOME: Generator = on_available_nodes(FaultKind::StartKill, |draw| {
     ActionSpec::StartKill(StartKill {
         targets: some_or_leader(draw),
@@ -49,6 +50,8 @@ pub(crate) const SOME: Generator = on_available_nodes(FaultKind::StartKill, |dra
     })
 });
 
+/// Kills the target nodes, starts them, and kills them again while they start. Healing restarts
+/// them.
 pub(crate) fn inject(pending: Injection<'_, Pending>, fault: &StartKill) -> FaultResult {
     let context = pending.context;
     let nodes = &pending.targets.nodes;
@@ -76,8 +79,10 @@ pub(crate) fn inject(pending: Injection<'_, Pending>, fault: &StartKill) -> Faul
         });
     }
 
-    // A node whose second kill failed must be restarted too, so this uses the first kills.
     active.await_healing();
+
+    // A node whose second kill failed is missing from `startup_kills`, but must be restarted too.
+    // Restart the nodes of the first kills, and copy their new processes into the evidence.
     Restarter::new(context, processes).restart_all(&mut killed, &mut failures);
     for process in &mut startup_kills {
         let first_kill = killed.iter().find(|first| first.node == process.node);
@@ -130,6 +135,7 @@ fn kill_during_startup(
     }
 }
 
+/// The test of whether this machine supports the fault.
 pub(crate) const PROBE: Probe = Probe {
     mechanism: "SIGSTOP, a check for listening sockets, SIGKILL",
     description: "start a process and kill it before it listens",

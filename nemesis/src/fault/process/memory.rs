@@ -1,4 +1,5 @@
-//! The `memory` fault. It is confirmed if a process reached its memory limit.
+//! The `memory` fault, which limits each process to its current usage plus some *headroom*. It is
+//! confirmed if a process reached its limit. A [`Starved`] records one limited process.
 //!
 //! Few programs still work after a failed allocation. Healing therefore replaces every process that
 //! had one, whether it exited, reported the failure or hung.
@@ -20,11 +21,11 @@ use crate::{
     text::spaced,
 };
 
-/// The most additional memory, in bytes, that a node is assumed to need during startup. A restart
-/// is used as a stimulus only if the headroom is at most this.
+/// The most additional memory, in bytes, that a node is assumed to need during startup. A node with
+/// more headroom than this would not reach its limit in a restart, so it is not restarted.
 const STARTUP_HEADROOM_MAX: u64 = 64 << 20;
 
-/// The number of times that a restart is tried as a stimulus.
+/// The number of times that nodes are restarted to make them reach their limits.
 const RESTART_ROUNDS: usize = 2;
 
 /// A fault that limits a node's memory to slightly more than its current usage.
@@ -41,6 +42,7 @@ notation! {
     "memory n1: 4mb` (0mb to 1048576mb) or `memory leader: 0mb"
 }
 
+/// Generates limits with a headroom of 0 or, less often, 1 MiB.
 pub(crate) const SOME: Generator = on_available_nodes(FaultKind::Memory, |draw| {
     ActionSpec::Memory(MemoryLimit {
         targets: some_or_leader(draw),
@@ -48,6 +50,7 @@ pub(crate) const SOME: Generator = on_available_nodes(FaultKind::Memory, |draw| 
     })
 });
 
+/// Limits the memory of the target nodes, and lifts the limits after the fault's duration.
 pub(crate) fn inject(pending: Injection<'_, Pending>, fault: &MemoryLimit) -> FaultResult {
     let context = pending.context;
     let nodes = &pending.targets.nodes;
@@ -88,8 +91,9 @@ struct Limiter<'a> {
 
 impl Limiter<'_> {
     /// Samples the `limited` processes until it is time to heal, and confirms the fault once one of
-    /// them reaches its limit.
+    /// them reaches its limit. While none has, periodically restarts them under the same limit.
     fn watch(&self, active: &mut Injection<'_, Active>, limited: &mut [Starved]) {
+        // Recording a process as a hit lets the fault explain its exit.
         for process in limited.iter() {
             active.hits().record(process.node, process.pid);
         }
@@ -169,8 +173,8 @@ impl Limiter<'_> {
         let lifted = self.processes.allow_memory(process.node);
         let is_up = matches!(self.processes.state(process.node), State::Running { .. });
 
-        // An allocation that failed earlier may make the process exit only now. Its usage from now
-        // on is not evidence.
+        // An allocation that failed earlier may make the process exit only now, so wait for that.
+        // The process is not sampled again, because its usage without a limit is not evidence.
         if process.has_grown_under_limit() {
             self.restarter().await_exit(process.node, LATE_EXIT);
         }
@@ -247,6 +251,7 @@ impl Limiter<'_> {
 const GROWING_SCRIPT: &str = "a=x; for i in 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16 17 18 19 20; \
                               do a=$a$a; done; b=; while :; do b=$b$a; sleep 0.01; done";
 
+/// The test of whether this machine supports the fault.
 pub(crate) const PROBE: Probe = Probe {
     mechanism: "RLIMIT_DATA, set with prlimit",
     description: "limit a growing process and check that an allocation fails",

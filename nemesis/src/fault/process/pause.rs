@@ -12,6 +12,7 @@ use crate::{
     text::spaced,
 };
 
+/// Generates pauses of up to a minority of the nodes, for random schedules.
 pub(crate) const SOME: Generator =
     on_available_nodes(FaultKind::Pause, |draw| ActionSpec::Pause(draw.some()));
 
@@ -21,6 +22,7 @@ pub(crate) const LEADER: Generator =
 pub(crate) const ALL: Generator =
     on_any_node(FaultKind::Pause, |_| ActionSpec::Pause(Targets::All));
 
+/// Pauses the target nodes, and resumes them after the fault's duration.
 pub(crate) fn inject(pending: Injection<'_, Pending>, _: &Targets) -> FaultResult {
     let nodes = &pending.targets.nodes;
     let processes = pending.context.processes()?;
@@ -36,8 +38,8 @@ pub(crate) fn inject(pending: Injection<'_, Pending>, _: &Targets) -> FaultResul
         active.await_healing();
     }
 
-    // Resume by current state, which includes a node that stopped but was not confirmed in time. A
-    // node that was already paused rejected the request, and stays paused.
+    // Resume every node that is paused now, because a node whose pause timed out may have stopped
+    // later. Leave out the nodes that rejected the request: another fault has paused those.
     let mut to_resume = nodes.clone();
     to_resume.retain(|node| !errors.iter().any(|error| is_rejection(error, *node)));
     to_resume.retain(|node| matches!(processes.state(*node), State::Paused { .. }));
@@ -58,6 +60,7 @@ fn is_rejection(error: &ProcessError, target: Node) -> bool {
     matches!(error, ProcessError::State { node, .. } if *node == target)
 }
 
+/// The test of whether this machine supports the fault.
 pub(crate) const PROBE: Probe = Probe {
     mechanism: "SIGSTOP through a pidfd",
     description: "pause a process and check that all its threads are in state T",

@@ -1,5 +1,5 @@
-//! The `slow-cpu` fault. It is confirmed once the throttled process was observed in the stopped
-//! state.
+//! The `slow-cpu` fault, which throttles a process by stopping and resuming it in quick succession.
+//! It is confirmed once the process was observed in the stopped state.
 
 use std::collections::BTreeSet;
 
@@ -28,6 +28,7 @@ notation! {
     "slow-cpu n1: 20%` (1% to 99%) or `slow-cpu leader: 5%"
 }
 
+/// Generates throttles to between 5% and 50%, on a minority of the nodes or on the leader.
 pub(crate) const SOME: Generator = on_available_nodes(FaultKind::SlowCpu, |draw| {
     ActionSpec::SlowCpu(SlowCpu {
         targets: some_or_leader(draw),
@@ -35,6 +36,7 @@ pub(crate) const SOME: Generator = on_available_nodes(FaultKind::SlowCpu, |draw|
     })
 });
 
+/// Throttles the target nodes, and removes the throttle (`hasten`) after the fault's duration.
 pub(crate) fn inject(pending: Injection<'_, Pending>, fault: &SlowCpu) -> FaultResult {
     let context = pending.context;
     let nodes = &pending.targets.nodes;
@@ -79,6 +81,7 @@ fn was_any_stopped(processes: &[Slowed]) -> bool {
     processes.iter().any(|process| process.stops > 0)
 }
 
+/// The test of whether this machine supports the fault.
 pub(crate) const PROBE: Probe = Probe {
     mechanism: "alternating SIGSTOP and SIGCONT",
     description: "throttle a busy process to 20% CPU",

@@ -1,5 +1,7 @@
-//! The `stall` fault, which keeps one thread in the write of a protocol event until it is healed.
-//! It is confirmed once it holds that write.
+//! The `stall` fault, which blocks one thread of a node while its other threads keep running.
+//!
+//! A node reports protocol events, such as a vote, by writing to a file that ordeal serves. The
+//! fault's trigger keeps one such write from returning, and this fault keeps it held until healed.
 
 use std::time::Duration;
 
@@ -14,6 +16,7 @@ use crate::{
 pub(crate) fn inject(pending: Injection<'_, Pending>, _: &Targets) -> FaultResult {
     let id = pending.context.id();
     let traps = pending.context.protocol_traps()?;
+    // The trigger has already fired, so there is no need to wait.
     let held = traps.await_held(id, Duration::ZERO);
     let event = held.ok_or_else(|| Abort::skipped("no protocol event is held"))?;
     let proof = |held_ms| Confirmation::Stalled {

@@ -14,6 +14,7 @@ use crate::{
     text::spaced,
 };
 
+/// Generates stops of a minority of the nodes or of the leader, for random schedules.
 pub(crate) const SOME: Generator = on_available_nodes(FaultKind::Stop, |draw| {
     ActionSpec::Stop(some_or_leader(draw))
 });
@@ -48,7 +49,8 @@ pub(crate) fn inject(pending: Injection<'_, Pending>, _: &Targets) -> FaultResul
     let restarter = Restarter::new(context, processes);
     if matches!(context.fault().action, ActionSpec::Restart(_)) {
         restarter.restart_all(&mut stopped, &mut failures);
-        // Keep the window open: if the node was the leader, clients see the effect only now.
+        // The fault stays active for its whole duration, because clients notice the loss of a
+        // leader only after the restart.
         active.await_healing();
     } else {
         active.await_healing();
@@ -62,6 +64,7 @@ pub(crate) fn inject(pending: Injection<'_, Pending>, _: &Targets) -> FaultResul
     Ok(failures.confirm(proof))
 }
 
+/// The test of whether this machine supports the fault.
 pub(crate) const PROBE: Probe = Probe {
     mechanism: "SIGTERM through a pidfd",
     description: "terminate a process and check its exit status",
