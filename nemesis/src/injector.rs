@@ -1,4 +1,9 @@
-//! The driver, which runs a fault schedule through the backends and records each fault's outcome.
+//! Runs a fault schedule: starts each fault on its own thread when it is due, and collects the
+//! outcomes.
+//!
+//! Two things can delay a fault. The *lag* is a short wait for earlier admin commands, which the
+//! schedule makes up later. The *pacer* waits for elections and recoveries, and shifts the rest of
+//! the schedule permanently.
 
 mod lag;
 pub(crate) mod pacing;
@@ -37,6 +42,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(5);
 impl FaultDriver<'_> {
     /// Runs `schedule` as [`Injector::run`] describes, and delays it as `pacing` requires.
     pub fn run(&self, schedule: &FaultPlan, pacing: &Pacing<'_>) -> PacedRun {
+        // Take the checkpoint to which `damage NODE: restore` rolls a disk back.
         if let Some(disks) = &self.backends.disks {
             disks.remember();
         }
@@ -156,9 +162,13 @@ impl<'scope> Scheduler<'scope> {
         if !is_stopping {
             let has_waited = self.pacer.wait(next);
             if has_waited {
-                self.origin += (self.origin + offset).elapsed();
+                // Shift the schedule so that `next` is due now, and later faults keep their
+                // distance from it.
+                let delay = (self.origin + offset).elapsed();
+                self.origin += delay;
             }
         }
+        // The pacer has waited for the recovery, so restarted nodes need no further rest.
         if self.pacer.awaits_recovery(next) {
             self.reservations.end_rests();
         }
@@ -175,6 +185,7 @@ impl<'scope> Scheduler<'scope> {
         })
     }
 
+    /// Reports `fault` as skipped because the run is ending.
     fn skip(&self, fault: &Progress<'_>, reason: &str) -> Launch<'scope> {
         let context = FaultContext::new(self.driver, fault.planned);
         Launch::NotStarted(Box::new(Finished {
@@ -183,6 +194,7 @@ impl<'scope> Scheduler<'scope> {
         }))
     }
 
+    /// Starts a thread that injects and heals `fault`.
     fn spawn(
         &mut self,
         scope: &'scope Scope<'scope, '_>,

@@ -13,7 +13,8 @@
 //! - A list of nemeses starts with one fault of each member.
 //! - `flip-flop` picks one duration, and alternates faults and fault-free intervals of that length.
 //!
-//! Every schedule satisfies these constraints:
+//! A *process fault* is one that may kill or stop a process. Every schedule satisfies these
+//! constraints:
 //!
 //! - Two process faults never overlap on a node. After a heal the node is left alone for 1 s (2 s
 //!   after a fault on all nodes, 4 s after a disk fault), so that its recovery can be observed.
@@ -145,6 +146,7 @@ impl<'a> ScheduleBuilder<'a> {
                 generator.class == FaultKind::Disk && !generator.hits_processes()
             };
             first_of_its_class(&mut queue, is_slow_disk);
+            // Prefer the isolation of the leader, which a fault on its successor then follows.
             first_of_its_class(&mut queue, |generator| {
                 generator.duration == DurationRule::UntilNewLeader
             });
@@ -154,6 +156,7 @@ impl<'a> ScheduleBuilder<'a> {
         queue.sort_by_key(|generator| generator.duration != DurationRule::Throughout);
 
         let expendable = atlas::expendable(spec);
+        // A failed fsync loses data only if the node later loses power. It then counts as damage.
         let unsyncable = if generators.iter().any(Generator::takes_power) {
             expendable.clone()
         } else {
@@ -180,6 +183,7 @@ impl<'a> ScheduleBuilder<'a> {
         }
     }
 
+    /// Adds faults until no more fit into the main phase.
     fn schedule(mut self) -> FaultPlan {
         let soonest = *self.pace.interval_ms.start();
         let latest = *self.pace.interval_ms.end();
@@ -233,19 +237,12 @@ impl<'a> ScheduleBuilder<'a> {
     fn next(&mut self, at_ms: u64) -> Option<Generator> {
         let view = self.view(at_ms);
         if self.next_possible(&view).is_none() && !self.awaits_catch_up(&view) {
-            let mut fresh = self.generators.clone();
-            if !self.queue.is_empty() {
-                fresh.retain(|generator| !generator.hits_processes());
-                if !view.clocks_are_correct {
-                    fresh.retain(|generator| generator.class != FaultKind::Clock);
-                }
-            }
-            fresh.retain(|generator| generator.duration != DurationRule::Throughout);
-            fresh.shuffle(&mut self.rng);
-            self.queue.append(&mut fresh);
+            self.refill_queue(&view);
         }
+
         // After a leader's isolation, aim the next process fault at the new leader.
-        if std::mem::take(&mut self.is_succession)
+        let follows_isolation = std::mem::take(&mut self.is_succession);
+        if follows_isolation
             && view.all_available
             && let Some(index) = self.first_process_fault()
             && let Some(successor) = at_leader(self.queue[index].class)
@@ -256,6 +253,25 @@ impl<'a> ScheduleBuilder<'a> {
         }
         self.next_possible(&view)
             .map(|index| self.queue.remove(index))
+    }
+
+    /// Appends another round of generators to the queue, in random order.
+    fn refill_queue(&mut self, view: &ClusterView) {
+        let mut fresh = self.generators.clone();
+
+        // The generators that remain in the queue are blocked. Further process faults, or clock
+        // faults while a clock is skewed, would only pile up behind them.
+        if !self.queue.is_empty() {
+            fresh.retain(|generator| !generator.hits_processes());
+            if !view.clocks_are_correct {
+                fresh.retain(|generator| generator.class != FaultKind::Clock);
+            }
+        }
+
+        // A fault that lasts for the whole run is injected only once.
+        fresh.retain(|generator| generator.duration != DurationRule::Throughout);
+        fresh.shuffle(&mut self.rng);
+        self.queue.append(&mut fresh);
     }
 
     /// Returns the queue index of the first generator that can run now. Other faults may overtake a
@@ -325,29 +341,7 @@ impl<'a> ScheduleBuilder<'a> {
             _ => random_ms.min(end_ms - at_ms),
         };
         let heal_ms = at_ms.saturating_add(for_ms);
-
-        if matches!(fault.action, ActionSpec::Member(_)) {
-            self.members_until_ms = heal_ms.saturating_add(MEMBERSHIP_REST_MS);
-        }
-        if matches!(fault.action, ActionSpec::Clock(_)) {
-            // Healing takes a moment, and no other fault may change the clock until it is done.
-            self.clocks_until_ms = heal_ms.saturating_add(REST_MS);
-        }
-
-        let caught_up_ms = heal_ms.saturating_add(atlas::CATCH_UP_MS);
-        if !atlas::is_damage_safe(&fault) {
-            self.lagging_until_ms = self.lagging_until_ms.max(caught_up_ms);
-        }
-        if matches!(fault.action, ActionSpec::Damage(_)) {
-            self.damaged_until_ms = caught_up_ms;
-        }
-
-        let unavailable = missing(&fault, self.spec.nodes);
-        if !unavailable.is_empty() {
-            let rest_ms = rest_ms(&fault);
-            self.busy
-                .push((heal_ms.saturating_add(rest_ms), unavailable));
-        }
+        self.record_constraints(&fault, heal_ms);
 
         let id = u32::try_from(self.faults.len() + 1).expect("the number of faults fits in a u32");
         self.faults.push(ScheduledFault {
@@ -357,6 +351,32 @@ impl<'a> ScheduleBuilder<'a> {
             fault,
         });
         heal_ms
+    }
+
+    /// Records until when `fault`, which heals at `heal_ms`, restricts the later faults.
+    fn record_constraints(&mut self, fault: &FaultSpec, heal_ms: u64) {
+        if matches!(fault.action, ActionSpec::Member(_)) {
+            self.members_until_ms = heal_ms.saturating_add(MEMBERSHIP_REST_MS);
+        }
+        if matches!(fault.action, ActionSpec::Clock(_)) {
+            // Healing takes a moment, and no other fault may change the clock until it is done.
+            self.clocks_until_ms = heal_ms.saturating_add(REST_MS);
+        }
+
+        let caught_up_ms = heal_ms.saturating_add(atlas::CATCH_UP_MS);
+        if !atlas::is_damage_safe(fault) {
+            self.lagging_until_ms = self.lagging_until_ms.max(caught_up_ms);
+        }
+        if matches!(fault.action, ActionSpec::Damage(_)) {
+            self.damaged_until_ms = caught_up_ms;
+        }
+
+        let unavailable = missing(fault, self.spec.nodes);
+        if !unavailable.is_empty() {
+            let rest_ms = rest_ms(fault);
+            self.busy
+                .push((heal_ms.saturating_add(rest_ms), unavailable));
+        }
     }
 
     /// Returns the planned state of the cluster at `at_ms`.

@@ -188,6 +188,7 @@ impl FaultPlan {
         self.validate_overlaps(count)
     }
 
+    /// Checks that no two faults that conflict are active at the same time.
     fn validate_overlaps(&self, count: u16) -> Result<(), ScheduleError> {
         // The faults are sorted, so one that heals before this one starts cannot overlap later
         // ones.
@@ -212,6 +213,7 @@ fn conflict(one: &ScheduledFault, other: &ScheduledFault, count: u16) -> Option<
     let second = other.id;
     let one = &one.fault;
     let other = &other.fault;
+    // Clock faults and process faults conflict only if they may target a common node.
     let shared = || (&one.possible_targets(count) & &other.possible_targets(count)).pop_first();
     Some(match (&one.action, &other.action) {
         (ActionSpec::Member(_), ActionSpec::Member(_) | ActionSpec::Propose(_))
@@ -236,6 +238,7 @@ fn conflict(one: &ScheduledFault, other: &ScheduledFault, count: u16) -> Option<
 /// them from the cluster.
 pub(crate) fn missing(fault: &FaultSpec, count: u16) -> BTreeSet<Node> {
     let is_missing = match &fault.action {
+        // A command to an isolated leader cannot commit, so it removes no member.
         ActionSpec::Member(member) => member.asked == CommandTarget::Leader,
         _ => fault.hits_processes(),
     };

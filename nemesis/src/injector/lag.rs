@@ -36,7 +36,10 @@ impl Lag {
         let is_damage = next.fault.class() == FaultKind::Damage;
         let needed_ms = if is_damage { CATCH_UP_MS } else { 0 };
         let idle_ms = next.at_ms.saturating_sub(self.busy_until_ms);
-        self.ms = self.ms.saturating_sub(idle_ms.saturating_sub(needed_ms));
+        let spare_ms = idle_ms.saturating_sub(needed_ms);
+        self.ms = self.ms.saturating_sub(spare_ms);
+
+        // Background latency lasts for the whole run, and must not hide the fault-free intervals.
         let until_ms = if next.fault.is_background_latency() {
             next.at_ms
         } else {

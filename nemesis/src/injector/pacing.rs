@@ -106,8 +106,9 @@ impl<'a> Progress<'a> {
         });
     }
 
-    /// Returns true if this fault keeps `next` from starting now, because `next` is planned after
-    /// its election, or because one of the two is disk damage and the nodes must catch up.
+    /// Returns true if this fault keeps `next` from starting now. That is so if `next` is planned
+    /// after the election that this fault causes, or if one of the two is disk damage, before and
+    /// after which all nodes must catch up.
     fn holds_up(&self, next: &ScheduledFault) -> bool {
         let end = self.end.get();
         self.election_holds_up(next, end) || self.catch_up_holds_up(next, end)
@@ -119,10 +120,12 @@ impl<'a> Progress<'a> {
             .at_ms
             .checked_sub(planned_election_end_ms(self.planned));
         let (Some(election), Some(gap_ms)) = (&self.election, gap_ms) else {
+            // This fault causes no election, or `next` is meant to start during it.
             return false;
         };
         match election.end() {
             Some(election) => election.time.elapsed() < Duration::from_millis(gap_ms),
+            // A fault that has finished without an election, such as a skipped one, delays nothing.
             None => end.is_none(),
         }
     }
@@ -214,7 +217,8 @@ impl<'a> Pacer<'a> {
         })
     }
 
-    /// Gives the cluster its time to recover from the last fault. Returns true if it needed any.
+    /// Waits until the cluster has a leader and has acknowledged a write since the last fault
+    /// ended, or until that is overdue. Returns true if it had to wait.
     fn await_recovery(&mut self) -> bool {
         let ends = self.recent.iter().filter_map(|fault| fault.end.get());
         let Some(&last) = ends.max_by_key(|end| end.time) else {
@@ -243,9 +247,10 @@ impl<'a> Pacer<'a> {
         !topology.groups().into_iter().all(has_leader)
     }
 
-    /// Returns true if a fault that starts at `due` can take effect before the time is up. Until
-    /// some fault has changed the leader, one that awaits an election needs time for it, up to half
-    /// of the run.
+    /// Returns true if a fault that starts at `due` can take effect before the run ends.
+    ///
+    /// A fault that awaits an election also needs time for that, up to half of the run. This
+    /// applies only until some fault has led to a new leader.
     pub(super) fn has_time_for(&self, next: &Progress<'_>, due: Instant) -> bool {
         if !self.pacing.is_on() {
             return true;
@@ -257,8 +262,11 @@ impl<'a> Pacer<'a> {
         due.saturating_duration_since(self.started) + needed <= self.pacing.time
     }
 
-    /// Records the start of `fault`. Nothing waits for a fault that is meant to last for the whole
-    /// run. Without pacing, only disk damage waits, and only for a fault that may overrun.
+    /// Records the start of `fault`, if later faults may have to wait for it.
+    ///
+    /// They never wait for a fault that is meant to last for the whole run. Without pacing, the
+    /// planned times already keep disk damage apart from other faults, so only a fault that may end
+    /// much later than planned is recorded.
     pub(super) fn start(&mut self, fault: &'a Progress<'a>) {
         let planned = fault.planned;
         let disk_fault = planned.fault.disk_fault_kind();

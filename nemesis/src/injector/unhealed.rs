@@ -73,7 +73,8 @@ fn heal_members(driver: &FaultDriver<'_>, records: &mut [FaultReport]) {
 
     let were_healed = changes.iter().all(|record| record.healed);
     if were_healed {
-        // A node gets as long to act on a late command as it gets to react to a damaged disk.
+        // A command without a clear response may still take effect, so watch for a moment. This has
+        // no timeout of its own, and borrows the one for a node's reaction to a damaged disk.
         let watch_time = match last.effect {
             FaultEffect::Indeterminate(_) => driver.timeouts.refusal,
             _ => Duration::ZERO,
@@ -85,8 +86,8 @@ fn heal_members(driver: &FaultDriver<'_>, records: &mut [FaultReport]) {
     }
     let restored = reconfigurer.restore(&|_| false);
 
-    // Report on the changes that are known to remain, or else on those that may have taken effect
-    // late, or else on the last one.
+    // Choose the faults to which this retry is attributed: those that are known to be unhealed,
+    // or else those that may have taken effect late, or else the last one.
     if !were_healed && restored.is_err() {
         changes.retain(|record| !record.healed);
     } else if changes.iter().any(|record| may_change_members(record)) {
@@ -95,7 +96,8 @@ fn heal_members(driver: &FaultDriver<'_>, records: &mut [FaultReport]) {
         changes.drain(..changes.len() - 1);
     }
 
-    // The time for recovery starts only now.
+    // The members were wrong until now, so extend the last change's active time. The cluster's time
+    // to recover counts from the end of that.
     if restored.is_ok()
         && let Some((_, end_ns)) = changes.last_mut().and_then(|last| last.window_ns.as_mut())
     {
@@ -131,7 +133,8 @@ fn emit_retry(driver: &FaultDriver<'_>, record: &FaultReport, message: String) {
     });
 }
 
-/// Returns true if `record` is of a membership change that may take effect after it was healed.
+/// Returns true if `record` is of a membership change that may take effect after its heal: its
+/// outcome is unknown, it went to an isolated leader, it was a `propose`, or its heal failed.
 pub fn may_change_members(record: &FaultReport) -> bool {
     let is_unresolved = matches!(record.effect, FaultEffect::Indeterminate(_))
         || matches!(record.effect.proof(), Some(Confirmation::AskedAlone { .. }))
@@ -139,6 +142,7 @@ pub fn may_change_members(record: &FaultReport) -> bool {
     record.planned.fault.class() == FaultKind::Membership && (is_unresolved || !record.healed)
 }
 
+/// Returns true if no partition and no packet fault is installed.
 fn is_clean(network: &dyn Network) -> bool {
     network.cuts().is_empty() && network.shapings().is_empty()
 }

@@ -96,6 +96,7 @@ impl FaultPlan {
     pub(crate) fn destroyed(&self, count: u16) -> BTreeSet<Node> {
         let mut destroyed = BTreeSet::new();
         let mut powered_off = BTreeSet::new();
+        // The nodes whose disks falsely report data as durable, and those with failed fsyncs.
         let mut lied_to = BTreeSet::new();
         let mut unwritten = BTreeSet::new();
 
@@ -154,6 +155,8 @@ impl FaultPlan {
         let mut others = faults.as_slice();
         let mut losses = faults.iter().filter(|planned| loses_data(planned));
         losses.find_map(|loss| {
+            // Two faults are too close if each starts before the nodes have recovered from the
+            // other. `is_near` tests one direction, and `started` below the other.
             let is_near = |other: &ScheduledFault| {
                 loss.at_ms < recovered_ms(other) && !is_damage_safe(&other.fault)
             };
@@ -203,6 +206,7 @@ impl FaultPlan {
                 (ActionSpec::Disk(disk), Some(targets))
                     if disk.ailment == DiskFaultKind::FsyncError =>
                 {
+                    // A failed fsync destroys a disk only if that node loses power later.
                     let max_failing = targets.max_nodes(count);
                     let mut lost_disks = 0;
                     for loss in &later_losses {
@@ -225,6 +229,7 @@ impl FaultPlan {
         }
 
         let named = named.destroyed(count);
+        // A disk with a failed fsync that is also destroyed in another way counts only once.
         let unwritten = powered_off.min(failing.difference(&named).count());
         usize::from(count).min(named.len() + unwritten + unnamed)
     }

@@ -1,5 +1,9 @@
-//! Schedules the faults and admin operations that a target declares, and the faults that have
-//! no generator.
+//! Schedules the faults that the random planner does not generate: a target's custom faults, admin
+//! operations and upgrades, and the sweeps of crash points and file damage.
+//!
+//! The results are [`Burst`]s: groups of overlapping faults, each with the fault-free time after
+//! it. A *sweep* repeats one kind of fault at many places. A *crash point* is the moment before or
+//! after a disk operation.
 
 use std::{collections::BTreeSet, ops::RangeInclusive};
 
@@ -18,7 +22,7 @@ use crate::{
 
 /// The time that a schedule allows for a custom fault, and for each restart of an upgrade.
 const FAULT_MS: u64 = 2000;
-/// The duration of an admin command's fault window.
+/// The time for which an admin command counts as an active fault.
 const COMMAND_MS: u64 = 1000;
 /// The time for which a sweep waits for a crash point before it restarts the nodes.
 const POINT_MS: u64 = 200;
@@ -58,8 +62,8 @@ pub fn is_sweep(name: &str) -> bool {
     [CRASH_POINTS, FILE_DAMAGE].contains(&name)
 }
 
-/// Returns each custom fault, admin operation and step of an upgrade. The first step of an upgrade
-/// comes first and the others last, so that the rest hit a cluster of mixed versions.
+/// Returns each custom fault, admin operation and step of an upgrade. The first step of the upgrade
+/// comes first and its other steps last, so that the faults between them hit mixed versions.
 pub fn declared_bursts(model: &ClusterModel, seed: u64) -> Vec<Burst> {
     let mut bursts = upgrades(model, seed);
     let custom_faults = model
@@ -74,9 +78,9 @@ pub fn declared_bursts(model: &ClusterModel, seed: u64) -> Vec<Burst> {
     bursts
 }
 
-/// Returns faults of the custom faults and added nemeses `names` for about `time_ms`. The names
-/// take turns. The two ranges are for the duration of a custom fault, and for the time after a
-/// fault that is not part of a sweep.
+/// Returns about `time_ms` of bursts for `names`, which are custom faults or nemeses of this file,
+/// and take turns. `duration_ms` is the range for the duration of a custom fault, and `interval_ms`
+/// for the time after a fault that is not part of a sweep.
 pub fn named_bursts(
     model: &ClusterModel,
     names: &BTreeSet<String>,
@@ -102,6 +106,7 @@ pub fn named_bursts(
 
             if let Some(mut burst) = next {
                 if !is_sweep(name) {
+                    // The burst already ends with `REST_MS`, which counts toward the interval.
                     let interval_ms = rng.random_range(interval_ms.clone());
                     burst.length_ms += interval_ms.saturating_sub(REST_MS);
                 }
@@ -127,17 +132,18 @@ fn burst(model: &ClusterModel, text: &str, for_ms: u64) -> Option<Burst> {
     is_supported.then(|| Burst::single(fault, for_ms, REST_MS))
 }
 
+/// Returns the custom fault `name` on the nodes that its declaration selects.
 fn custom(model: &ClusterModel, name: &str, for_ms: u64) -> Option<Burst> {
     let nodes = &model.custom.get(name)?.nodes;
-    // A small role may have no minority and no followers.
+    // A small role may have no minority and no followers, so fall back to one node.
     let chosen = |nodes: &str| burst(model, &format!("custom {name} {nodes}"), for_ms);
     chosen(nodes).or_else(|| chosen("one"))
 }
 
-/// Returns a crash at a new crash point, of one node and of all. Odd seeds kill and even seeds cut
-/// the power, because a loss that the target permits for one would hide a bug of the other. Some
-/// points occur only during a command, so one node also crashes during a compaction and during each
-/// custom fault that stops no node.
+/// Returns crashes at crash points that the run has not tested yet, of one node and of all.
+///
+/// Odd seeds kill and even seeds cut the power. A run does not mix the two, because a data loss
+/// that the target permits for one would hide a bug in its handling of the other.
 fn crash_points(model: &ClusterModel, seed: u64) -> Vec<Burst> {
     let crash = if seed % 2 == 1 { "kill" } else { "power-loss" };
     let at_point = |nodes: &str, for_ms| {
@@ -146,30 +152,43 @@ fn crash_points(model: &ClusterModel, seed: u64) -> Vec<Burst> {
         Some(burst)
     };
 
-    let harmless = model.custom.iter().filter(|(_, fault)| !fault.may_stop);
-    let custom = harmless.map(|(name, _)| custom(model, name, POINT_MS));
-    let compact = ["compact leader", "snapshot leader"].into_iter();
-    let compact = compact.filter_map(|text| burst(model, text, POINT_MS));
-    let during_commands = custom.flatten().chain(compact.take(1)).map(|command| {
+    // Some points occur only during a command. `that` is the first node to reach a point.
+    let commands = commands_to_interrupt(model).into_iter();
+    let during_commands = commands.map(|command| {
         let mut crash = at_point("that", COMMAND_MS)?;
         crash.overlay(&command, POINT_REST_MS);
         Some(crash)
     });
 
-    let all = match model.topology.roles.len() {
+    let all_nodes = match model.topology.roles.len() {
         1 => "all".to_owned(),
         _ => format!("all of {}", model.topology.group(None)),
     };
-    let all = if model.topology.count() > 1 {
-        at_point(&all, POINT_MS)
+    let crash_of_all = if model.topology.count() > 1 {
+        at_point(&all_nodes, POINT_MS)
     } else {
         None
     };
 
     during_commands
-        .chain([at_point("that", POINT_MS), all])
+        .chain([at_point("that", POINT_MS), crash_of_all])
         .flatten()
         .collect()
+}
+
+/// Returns each custom fault that stops no node, and a compaction or else a snapshot if the target
+/// supports one.
+fn commands_to_interrupt(model: &ClusterModel) -> Vec<Burst> {
+    let mut commands = Vec::new();
+    for (name, fault) in &model.custom {
+        if !fault.may_stop {
+            commands.extend(custom(model, name, POINT_MS));
+        }
+    }
+
+    let mut compactions = ["compact leader", "snapshot leader"].into_iter();
+    commands.extend(compactions.find_map(|text| burst(model, text, POINT_MS)));
+    commands
 }
 
 /// Returns a bit flip and a truncation in any class of files, on a minority of the default group.
@@ -188,6 +207,7 @@ fn file_damage(model: &ClusterModel, seed: u64) -> Vec<Burst> {
     bursts.flatten().collect()
 }
 
+/// Returns the upgrade steps of all roles that can be upgraded, with the roles taking turns.
 fn upgrades(model: &ClusterModel, _: u64) -> Vec<Burst> {
     let roles = model.upgrades.keys();
     in_turn(roles.map(|role| upgrade_steps(model, role)).collect())
@@ -206,6 +226,7 @@ fn upgrade_steps(model: &ClusterModel, role: &str) -> Vec<Burst> {
     } else {
         "upgrade one"
     };
+    // Each step has its notation and the number of nodes that it restarts.
     let steps = [
         (first_step, first_count),
         ("upgrade all", count - first_count),
@@ -229,6 +250,7 @@ fn admin_operations(model: &ClusterModel, seed: u64) -> Vec<Burst> {
         _ => format!("grow n{spare}"),
     };
     let has_compact = model.admin.contains(&AdminCommandKind::Compact);
+    // Each command has the condition under which it applies. A compaction includes a snapshot.
     let commands = [
         (size > 1, "transfer any"),
         (true, "step-down"),

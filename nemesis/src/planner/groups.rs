@@ -1,7 +1,7 @@
-//! Combines the schedules of several groups, and declared faults, into one plan.
+//! Combines the schedules of several replication groups, and a target's own faults, into one plan.
 //!
-//! A schedule is cut into bursts at its fault-free intervals. Bursts from different sources
-//! then take turns, so each keeps its own timing and none overlaps another.
+//! A schedule is cut at its fault-free intervals into *bursts* of overlapping faults. Bursts from
+//! different sources then take turns, so each keeps its own timing and none overlaps another.
 //!
 //! ```text
 //!   shard1   ├ A1 ┤ ├─ A2 ─┤
@@ -72,6 +72,8 @@ impl Burst {
             .iter()
             .filter(|planned| !planned.fault.is_background_latency())
         {
+            // A fault that starts after all earlier ones have healed begins a new burst, and the
+            // previous burst lasts until then.
             if fault.at_ms > end_ms || bursts.is_empty() {
                 if let Some(last) = bursts.last_mut() {
                     last.length_ms = fault.at_ms - start_ms;
@@ -90,7 +92,8 @@ impl Burst {
         bursts
     }
 
-    /// Returns true if nodes must be undisturbed before and after the burst; see the atlas.
+    /// Returns true if the burst damages a disk. All nodes must then have time to catch up before
+    /// and after it, so that no acknowledged write exists only on that disk.
     fn needs_catch_up(&self) -> bool {
         let mut faults = self.faults.iter();
         faults.any(|planned| planned.fault.class() == FaultKind::Damage)
@@ -111,6 +114,7 @@ pub fn in_turn(sources: Vec<Vec<Burst>>) -> Vec<Burst> {
 pub fn sequence(bursts: Vec<Burst>, time_ms: u64) -> FaultPlan {
     let end_ms = time_ms.saturating_sub(FINAL_IDLE_MS);
     let mut plan = FaultPlan::default();
+    // In a short run, the initial rest takes at most a quarter of the time.
     let mut start_ms = REST_MS.min(end_ms / 4);
     for burst in bursts {
         let margin_ms = if burst.needs_catch_up() {
@@ -148,6 +152,8 @@ pub fn within(fault: &FaultSpec, topology: &Topology, group: &str) -> Option<Fau
     // Nodes that are chosen at run time, such as the leader, must be chosen within the group.
     let needs_scope = match &fault.action {
         ActionSpec::Partition(Shape::ClientCut(nodes)) => {
+            // The nodes that serve clients have the lowest numbers. Cutting the clients off from
+            // any others has no effect.
             let serves_clients = nodes.iter().any(|node| node.0 <= topology.serving_count());
             if !serves_clients {
                 return None;

@@ -1,4 +1,5 @@
-//! The table of nemeses, each with its description and its fault generators.
+//! The table of nemeses. A nemesis is a name for `--nemesis` and a list of generators, each of
+//! which produces random faults of one kind.
 //!
 //! `cargo fmt` does not format the table.
 
@@ -200,7 +201,8 @@ fn select(is_wanted: impl Fn(Nemesis, Pool, FaultKind) -> bool) -> Vec<Generator
     wanted.map(|(_, _, generator)| generator).collect()
 }
 
-/// Returns the generators of class `wanted` that the pool `choice` includes.
+/// Returns the generators of class `wanted` that the pool `choice` includes. Pools are ordered, and
+/// each includes the earlier ones.
 fn of_class(wanted: FaultKind, choice: Pool) -> Vec<Generator> {
     select(|_, pool, class| class == wanted && pool <= choice)
 }

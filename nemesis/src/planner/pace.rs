@@ -25,6 +25,7 @@ pub(super) const MEMBERSHIP_REST_MS: u64 = 2000;
 /// The recovery time after a fault on all nodes, which must elect a leader before they can serve.
 const OUTAGE_REST_MS: u64 = 2000;
 
+/// Returns the time after the heal of `fault` for which the planner leaves its nodes alone.
 pub(super) fn rest_ms(fault: &FaultSpec) -> u64 {
     match fault.class() {
         _ if fault.targets() == Some(&Targets::All) => OUTAGE_REST_MS,
@@ -65,13 +66,10 @@ pub(super) struct Pace {
 }
 
 impl Pace {
+    /// Returns the ranges for one schedule. Most nemeses use those of `spec`. `swarm` picks a
+    /// random part of each, so that runs differ in pace. `flip-flop` picks a single length, for its
+    /// faults and for the fault-free intervals between them.
     pub(super) fn draw(spec: &PlanSpec, spacing: Spacing, rng: &mut ChaCha8Rng) -> Self {
-        let mut random_subrange = |range: &RangeInclusive<u64>, max: u64| {
-            let max = max.max(*range.start());
-            let ends = [0; 2].map(|_: u8| rng.random_range(*range.start()..=max.min(*range.end())));
-            ends[0].min(ends[1])..=ends[0].max(ends[1])
-        };
-
         let mut interval_ms = spec.interval_ms.clone();
         let mut duration_ms = spec.duration_ms.clone();
         let mut first_ms = spacing.first_ms(&interval_ms);
@@ -80,12 +78,14 @@ impl Pace {
         let available_ms = spec.time_ms - FINAL_IDLE_MS;
         match spec.nemesis {
             Nemesis::Swarm => {
-                interval_ms = random_subrange(&interval_ms, available_ms - duration_ms.start());
+                interval_ms =
+                    random_subrange(&interval_ms, available_ms - duration_ms.start(), rng);
                 first_ms = spacing.first_ms(&interval_ms);
-                duration_ms = random_subrange(&duration_ms, available_ms - first_ms);
+                duration_ms = random_subrange(&duration_ms, available_ms - first_ms, rng);
             }
             Nemesis::FlipFlop => {
-                let length_ms = *random_subrange(&duration_ms, available_ms - first_ms).end();
+                let length_ms = *random_subrange(&duration_ms, available_ms - first_ms, rng).end();
+                // An interval that starts at the injection covers the fault as well as the gap.
                 let period_ms = match spacing {
                     Spacing::Overlapping => length_ms.saturating_mul(2),
                     Spacing::Sequential => length_ms,
@@ -102,4 +102,18 @@ impl Pace {
             duration_ms,
         }
     }
+}
+
+/// Returns a random part of `range` that ends at or before `max`. If `max` is below the range,
+/// returns only the range's start.
+fn random_subrange(
+    range: &RangeInclusive<u64>,
+    max: u64,
+    rng: &mut ChaCha8Rng,
+) -> RangeInclusive<u64> {
+    let lowest = *range.start();
+    let highest = max.max(lowest).min(*range.end());
+    let one_end: u64 = rng.random_range(lowest..=highest);
+    let other_end: u64 = rng.random_range(lowest..=highest);
+    one_end.min(other_end)..=one_end.max(other_end)
 }

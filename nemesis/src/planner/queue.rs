@@ -1,4 +1,5 @@
-//! Orders the planner's queue of generators.
+//! Orders the planner's queue of generators, each of which produces one kind of fault. A short run
+//! reaches only the front of the queue, so these functions put a varied selection there.
 
 use std::collections::BTreeSet;
 
@@ -26,7 +27,8 @@ pub(super) fn one_of_each_class_first(queue: Vec<Generator>) -> Vec<Generator> {
     [first, rest].concat()
 }
 
-/// Returns the generators of all `members` in random order, starting with one of each member.
+/// Returns the generators of all `members`, which are the nemeses of a list such as
+/// `kill,partition`. The order is random, but starts with one generator of each member.
 pub(super) fn one_of_each_member_first(
     members: &[Vec<Generator>],
     rng: &mut ChaCha8Rng,

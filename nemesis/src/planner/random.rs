@@ -5,13 +5,14 @@ use super::{
 };
 use crate::schedule::FaultPlan;
 
-/// Generates a schedule from the generators of all `members`, the first of which must be
-/// `spec.nemesis`. A combined nemesis must be the only member.
+/// Generates a random schedule from all nemeses in `members`, the first of which must be
+/// `spec.nemesis`. A combined nemesis (`mixed`, `swarm` or `flip-flop`) must be the only one.
+/// `spacing` selects whether faults may overlap.
 ///
 /// # Errors
 ///
-/// Fails if a member does not support the cluster size, if no fault fits into the main phase, or if
-/// a range in `spec` is invalid.
+/// Fails if a nemesis does not support the cluster size, if no fault fits into the main phase, or
+/// if a range in `spec` is invalid.
 pub fn generate(
     spec: &PlanSpec,
     members: &[Nemesis],

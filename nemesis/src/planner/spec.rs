@@ -86,8 +86,11 @@ pub(super) const FINAL_IDLE_MS: u64 = 500;
 /// plan that a seed generates.
 #[derive(Clone, Copy)]
 pub(super) enum Stream {
+    /// The kinds, parameters and times of generated faults.
     Faults = 0,
+    /// The nodes whose disks may be destroyed.
     Expendable = 1,
+    /// The durations of, and intervals between, the faults that a target declares.
     Declared = 6,
 }
 
@@ -115,6 +118,7 @@ impl PlanSpec {
     }
 }
 
+/// Checks that `range`, the field `name` of a spec, is nonempty and starts above 0.
 pub(super) fn check_range(
     name: &'static str,
     range: &RangeInclusive<u64>,

@@ -1,4 +1,8 @@
-//! The faults of a plan, for a cluster with any topology.
+//! The list of faults in a plan, and simplified views of it.
+//!
+//! A fault may have a *scope*, the role or group in which its nodes are chosen, and a *trigger*, an
+//! event that it waits for. The validation of overlaps and the test of the machine know neither, so
+//! this file also converts a plan into plain faults that are equivalent for those purposes.
 
 use std::collections::BTreeSet;
 
@@ -51,8 +55,9 @@ impl FaultPlan {
             .any(|planned| planned.fault.holds_event())
     }
 
-    /// Returns faults that the doctor can probe, and that need the same backends as this plan. A
-    /// crash point needs the simulated disk, as a power loss does.
+    /// Returns faults that need the same backends as this plan, and that the doctor can use to test
+    /// this machine. A trigger on a disk operation needs the simulated disk, so a power loss
+    /// represents it. A `chase` is represented by a partition and its packet effects.
     pub fn needs(&self) -> Self {
         let mut schedule = self.with_actions(|FaultSpec { action, .. }| {
             action.is_passed_to_doctor().then(|| action.clone())
@@ -78,13 +83,14 @@ impl FaultPlan {
         schedule
     }
 
-    /// Returns a schedule that hinders the cluster as much as this plan may. It names the nodes
-    /// that each scoped fault can affect.
+    /// Returns the plan's footprint: plain faults that hinder the cluster as much as this plan may.
+    /// Each scoped fault becomes one that lists every node that it can affect.
     pub fn footprint(&self, topology: &Topology) -> Self {
         self.with_actions(|fault| Some(fault.footprint(topology)))
     }
 
-    /// Returns the faults that affect the nodes of `group`, as if that were the whole cluster.
+    /// Returns the faults that affect the nodes of `group`, as if that were the whole cluster. Its
+    /// members are renumbered from n1.
     pub fn of_group(&self, topology: &Topology, group: &str) -> Self {
         let members = topology.members(Some(group));
         let rename = |node| {
@@ -165,7 +171,7 @@ impl FaultSpec {
             classes.push(FaultClass::Packet);
         }
 
-        // Only the simulated disk can hold a node.
+        // The trigger needs the simulated disk, which is supported if power losses are.
         if self.watches_disk() {
             classes.push(FaultClass::PowerLoss);
         }
@@ -204,7 +210,8 @@ impl FaultSpec {
         }
     }
 
-    /// Returns an action on the whole cluster that conflicts with the same faults.
+    /// Returns the fault's footprint: an action without a scope that conflicts with the same
+    /// faults. The rules for overlaps check this action instead of the fault.
     pub(crate) fn footprint(&self, topology: &Topology) -> ActionSpec {
         let mut nodes = self.targets().cloned().unwrap_or(Targets::All);
         if self.scope.is_some() && !matches!(nodes, Targets::Nodes(_)) {
@@ -217,6 +224,7 @@ impl FaultSpec {
                 _ if self.hits_processes() => ActionSpec::Restart(nodes),
                 // Such a fault may keep nodes from replicating, like a partition.
                 2.. => ActionSpec::Partition(Shape::IsolateLeader),
+                // A single node cannot be partitioned, so use a fault that is valid for it.
                 _ => ActionSpec::Admin(AdminFault::StepDown),
             };
         }
