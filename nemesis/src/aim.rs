@@ -1,4 +1,5 @@
-//! The files and the region at which damage is aimed, as in `bit-flip 3 in wal/*.log tail`.
+//! The *aim* of disk damage: the files to damage, and the region within one of them. In `damage n1:
+//! bit-flip 3 in wal/*.log tail`, the aim is `in wal/*.log tail`.
 
 use std::{fmt, ops::Range};
 
@@ -9,6 +10,7 @@ use crate::{crash_point::is_pattern, text::named_enum};
 /// The size of a file's head and of its tail, in bytes. In a short file, each is a third.
 const END_BYTES: u64 = 256;
 
+/// The word that leaves the choice of files to the seed.
 const ANY_FILE: &str = "any-file";
 
 named_enum! {
@@ -33,16 +35,18 @@ impl Region {
         match self {
             Self::Head => 0..end_bytes,
             Self::Middle if length > 2 * end_bytes => end_bytes..length - end_bytes,
+            // The head and the tail cover a very short file, so use all of it.
             Self::Middle => 0..length,
             Self::Tail => length - end_bytes..length,
         }
     }
 }
 
-/// The place of damage. The seed chooses the parts that are missing.
+/// The place to damage. The seed chooses each part that is `None`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Aim {
-    /// A pattern for the files, as in a crash point.
+    /// A pattern for the last components of a file's path, in which `*` matches any characters
+    /// other than `/`.
     pub files: Option<String>,
     /// The region in one of these files.
     pub region: Option<Region>,

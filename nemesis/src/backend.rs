@@ -1,5 +1,5 @@
-//! The fault backends of a deployment. Each is optional, and a fault whose backend is missing is
-//! skipped.
+//! The backends through which faults act on a cluster, and the [`Observer`] that reports its state.
+//! Each backend is optional, and a fault whose backend is missing is skipped.
 
 mod admin;
 mod command;
@@ -71,13 +71,15 @@ pub trait Observer: Sync {
         self.serving(node, pid)
     }
 
-    /// Returns the traps to which status changes and log lines are reported, if they are.
+    /// Returns the registry in which faults wait for status changes and log lines, or `None` if the
+    /// observer does not report those.
     #[doc(hidden)]
     fn events(&self) -> Option<&EventTraps> {
         None
     }
 
-    /// Returns the traps through which the nodes write their protocol events, if they do.
+    /// Returns the registry in which faults wait for protocol events, such as a vote, or `None` if
+    /// the nodes cannot be held at those.
     #[doc(hidden)]
     fn protocol_traps(&self) -> Option<&ProtocolTraps> {
         None
@@ -89,13 +91,14 @@ pub trait Observer: Sync {
         Some(0)
     }
 
-    /// Returns the members of the shard to which the leader refers, if the nodes report shards.
+    /// Returns the members of the shard on which the run currently acts, if the nodes host several
+    /// shards. [`Observer::leader`] is then the leader of that shard.
     #[doc(hidden)]
     fn shard_members(&self) -> Option<Vec<Node>> {
         None
     }
 
-    /// Returns true if so many nodes have crashed that the cluster will never serve again.
+    /// Returns true if too many nodes have crashed for the cluster ever to serve again.
     #[doc(hidden)]
     fn is_dead(&self) -> bool {
         false

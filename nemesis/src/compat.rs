@@ -1,4 +1,6 @@
-//! Superseded items, re-exported at their released paths.
+//! Items of the stable API that newer ones have replaced inside ordeal. *Released* means that an
+//! item was published, so that it must keep its name, path and shape. Each converts to its
+//! *current* counterpart, which does the work.
 //!
 //! | released | current |
 //! |---|---|
@@ -49,6 +51,7 @@ pub fn trusted_caches(records: &[FaultRecord]) -> Option<String> {
     for failure in records.iter().filter(is_fsync_error) {
         let nodes: BTreeSet<Node> = failure.met_by.iter().map(|(node, _)| *node).collect();
         for node in nodes {
+            // `met_by` lists the processes whose fsync failed. Find a later power loss of the node.
             let mut later = records
                 .iter()
                 .filter(is_power_loss)

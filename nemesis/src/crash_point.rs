@@ -50,7 +50,7 @@ pub struct CrashPoint {
 /// The crash point that a fault waits for.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum PointTrigger {
-    /// The occurrence of a point with this number, counted from 1 for each node.
+    /// A point, and which occurrence of it to wait for, counted from 1 for each node.
     Nth(CrashPoint, u32),
     /// Any point at which the same fault has not happened yet.
     New,
@@ -80,7 +80,8 @@ impl CrashPoint {
 /// vary between files of the same purpose, so it has `*` in their place: `wal/0007.log` becomes
 /// `wal/*.log`.
 pub(crate) fn pattern_of(path: &str) -> String {
-    // Every disk operation comes here, so this makes a single pass.
+    // This runs for every disk operation, so it makes a single pass. A word is copied until its
+    // first digit, and is then cut back to `word_start` and replaced with `*`.
     let mut pattern = String::with_capacity(path.len());
     let mut word_start = 0;
     let mut word_varies = false;
@@ -96,7 +97,8 @@ pub(crate) fn pattern_of(path: &str) -> String {
             _ => {
                 match byte {
                     b'/' | b'.' | b'_' | b'-' => pattern.push(char::from(byte)),
-                    // The notation of faults and scenarios gives other characters a meaning.
+                    // The pattern must be valid in the notation of faults and scenarios, in which
+                    // other characters may have a meaning.
                     _ => push_star(&mut pattern),
                 }
                 word_start = pattern.len();
@@ -130,6 +132,8 @@ pub(crate) fn glob(pattern: &str, name: &str) -> bool {
     let Some((prefix, rest)) = pattern.split_once('*') else {
         return pattern == name;
     };
+    // The text before the first `*` and after the last must match the ends of `name`. The literals
+    // between them must then occur in order.
     let (middle, suffix) = rest.rsplit_once('*').unwrap_or(("", rest));
     let after_prefix = name.strip_prefix(prefix);
     let Some(mut unmatched) = after_prefix.and_then(|name| name.strip_suffix(suffix)) else {

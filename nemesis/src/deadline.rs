@@ -1,7 +1,8 @@
-//! The one clock for deadlines, and the one wait for a cluster to recover.
+//! Deadlines for waits on the cluster, such as the wait for its recovery after a fault.
 //!
-//! Every wait whose timeout counts against a cluster ends at a [`Deadline`]. A busy machine
-//! therefore makes such a wait longer, but does not change its result.
+//! A cluster that misses a deadline fails the run. Every such wait therefore ends at a
+//! [`Deadline`], whose clock does not count the time in which a busy machine kept the cluster from
+//! working. Load then makes a wait longer, but does not change its result.
 
 use std::time::{Duration, Instant};
 
@@ -47,7 +48,7 @@ pub trait Waiter {
 pub enum WaitEnd {
     /// The cluster reached the awaited state.
     Reached,
-    /// It had all of its time, and did not.
+    /// The deadline passed before the cluster reached that state.
     Overdue,
     /// The run ended first, so the wait is no evidence about the cluster.
     Stopped,
@@ -68,19 +69,21 @@ impl Deadline {
 
     /// Returns true if the wait is over.
     pub fn has_passed(self, clock: &dyn DeadlineClock) -> bool {
-        // The first condition follows from the second, but is cheaper.
+        // The worked time never exceeds the elapsed time, so the first test only saves the cost of
+        // computing it.
         clock.elapsed_since(self.start_ns) >= self.limit
             && clock.worked_since(self.start_ns) >= self.limit
     }
 
-    /// Waits until `is_reached`. A cluster is overdue only if it has been examined after the
-    /// deadline, so a delay of the waiter never counts against it.
+    /// Waits until `is_reached` returns true, the deadline passes, or the run ends.
     pub fn wait<W: Waiter>(
         self,
         waiter: &mut W,
         mut is_reached: impl FnMut(&mut W) -> bool,
     ) -> WaitEnd {
         loop {
+            // Read the clock before examining the cluster. It is then overdue only if it was
+            // examined after the deadline, so a delay of this thread never counts against it.
             let has_passed = self.has_passed(waiter.clock());
             if is_reached(waiter) {
                 return WaitEnd::Reached;

@@ -1,4 +1,5 @@
-//! The kinds of protocol events at which a fault can happen.
+//! The kinds of protocol events at which a fault can happen. A protocol event is a line of JSON in
+//! which a node reports a step of its replication protocol, such as a vote or a commit.
 
 use serde::{Deserialize, Serialize};
 

@@ -124,9 +124,9 @@ impl fmt::Display for Grudge {
         let one_way = grouped(self.0.iter().copied().filter(|edge| !mutual(edge)));
         let mut terms = Vec::new();
         let mut unmirrored = Vec::new();
-        // Each two-way block occurs in both directions, but is printed once. Of two groups that
-        // mirror each other, print the lesser. From other groups, regroup one direction of each
-        // edge.
+        // A two-way block has an edge in each direction, but must be printed once. If the group
+        // `(right, left)` exists too, print only one of the two. Otherwise the reverse edges are
+        // grouped differently, so keep one direction of each edge and group those again below.
         for (left, right) in &two_way {
             if !two_way.contains(&(right.clone(), left.clone())) {
                 unmirrored.extend(product(left, right).filter(|edge| edge.from < edge.to));
@@ -147,6 +147,7 @@ impl fmt::Display for Grudge {
     }
 }
 
+/// The endpoints on one side of a group of edges.
 type Ends = BTreeSet<Endpoint>;
 
 /// Groups `edges` into `(senders, receivers)` pairs, merging senders that have the same receivers.

@@ -49,7 +49,8 @@ impl FaultEffect {
         matches!(self, Self::Installed(_))
     }
 
-    /// Returns the crash point at which the fault is confirmed to have happened, if any.
+    /// Returns the crash point, the moment before or after a disk operation, at which the fault is
+    /// confirmed to have happened, if any.
     pub fn point(&self) -> Option<&CrashPoint> {
         match self {
             Self::Installed(Confirmation::CrashPoint { point, .. }) => Some(point),
@@ -57,7 +58,8 @@ impl FaultEffect {
         }
     }
 
-    /// Returns true if the fault is confirmed to have happened at the discovered point `seen`.
+    /// Returns true if the fault is confirmed to have happened at `seen`, a crash point that the
+    /// run discovered. The fault's own pattern may be wider, so this compares by the actual paths.
     pub fn reached(&self, seen: &CrashPoint) -> bool {
         let Self::Installed(Confirmation::CrashPoint { point, paths, .. }) = self else {
             return false;
@@ -66,7 +68,8 @@ impl FaultEffect {
         paths.any(|(_, path)| CrashPoint::of(point.operation, path, point.is_after) == *seen)
     }
 
-    /// Returns the measurement that confirmed the fault, if there is one.
+    /// Returns the backend's measurement that confirmed the fault, without the record of its
+    /// trigger. Returns `None` if the fault is unconfirmed or has another kind of evidence.
     pub fn proof(&self) -> Option<&Confirmation> {
         match self {
             Self::Installed(confirmation) => confirmation.proof(),

@@ -1,5 +1,9 @@
 //! The shape of a cluster: its roles, their replication groups, and when it can serve clients.
 //!
+//! A *role* is a set of nodes that run the same program, and a *group* has one or more roles whose
+//! nodes elect one leader. A role's nodes may also host several *shards*, of which a run acts on
+//! one at a time, the shard *in focus*. A *spare* is a node that a membership fault may add.
+//!
 //! All quorum arithmetic is in this file.
 
 use std::collections::BTreeSet;
@@ -55,7 +59,7 @@ impl Role {
         }
     }
 
-    /// Returns how many of those nodes it needs, if there are `count`.
+    /// Returns how many nodes the role needs, if its quorum scope has `count` nodes.
     fn needed_of(&self, count: usize) -> usize {
         match self.availability {
             Availability::Majority => majority(count),
@@ -107,7 +111,7 @@ impl Topology {
         }
     }
 
-    /// Returns such a cluster that has no leader.
+    /// Returns a cluster of `count` identical nodes that needs a majority, but has no leader.
     pub fn leaderless(count: u16) -> Self {
         let mut topology = Self::uniform(count);
         topology.has_leader = false;
@@ -128,12 +132,14 @@ impl Topology {
 
     /// Returns the role of `node`, which may be a spare.
     pub fn role_of(&self, node: Node) -> &Role {
-        let mut last = 0;
-        let found = self.roles.iter().find(|role| {
-            last += role.count;
-            node.0 <= last
-        });
-        found.unwrap_or(&self.roles[self.admin_role])
+        let mut last_number = 0;
+        for role in &self.roles {
+            last_number += role.count;
+            if node.0 <= last_number {
+                return role;
+            }
+        }
+        &self.roles[self.admin_role]
     }
 
     /// Returns true if `node` belongs to the role or group `name`.
@@ -275,8 +281,8 @@ impl Topology {
         nodes > role.needed_of(nodes).max(1)
     }
 
-    /// Returns the quorums that a node must reach in order to serve for `role`. That node is one of
-    /// the first quorum's.
+    /// Returns the quorums that a node must reach in order to serve for `role`. The first is the
+    /// role's own quorum, to which the node itself must belong.
     fn quorums(&self, role: &Role) -> Vec<Quorum> {
         let own = |nodes: Vec<Node>| Quorum {
             needed: role.needed_of(nodes.len()),
@@ -320,6 +326,7 @@ impl Topology {
             _ => true,
         };
 
+        // For each role, the nodes that could be its hub.
         let mut hubs = Vec::new();
         for role in self.roles.iter().filter(|role| role.is_needed()) {
             let quorums = self.quorums(role);
@@ -329,6 +336,7 @@ impl Topology {
             hubs.push(nodes);
         }
 
+        // An entry is a node through which clients could reach the cluster.
         let mut entries = Node::first(self.serving_count()).filter(can_lead);
         entries.any(|entry| {
             links.are_connected(Endpoint::Clients, entry) && links.extend(&mut vec![entry], &hubs)
@@ -383,14 +391,24 @@ impl Links<'_> {
         let Some((next, rest)) = candidates.split_first() else {
             return true;
         };
-        candidates.iter().all(has_fit)
-            && next.iter().any(|&node| {
-                let is_fit = fits(chosen, node);
-                chosen.push(node);
-                let is_complete = is_fit && self.extend(chosen, rest);
-                chosen.pop();
-                is_complete
-            })
+
+        // This is a backtracking search. Give up early if any later list has no fitting node.
+        if !candidates.iter().all(has_fit) {
+            return false;
+        }
+
+        for &node in next {
+            if !fits(chosen, node) {
+                continue;
+            }
+            chosen.push(node);
+            let is_complete = self.extend(chosen, rest);
+            chosen.pop();
+            if is_complete {
+                return true;
+            }
+        }
+        false
     }
 }
 

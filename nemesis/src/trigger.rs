@@ -26,15 +26,16 @@ use crate::{
 /// The event that a fault waits for.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Trigger {
-    /// A crash point.
+    /// A crash point: the moment just before or just after a disk operation.
     Point(PointTrigger),
     /// A crash point during the first start of the nodes.
     FirstStart(PointTrigger),
     /// A packet that a node sends.
     Send(SendTrigger),
-    /// The occurrence with this number of a status change or a log line.
+    /// A status change or a log line, and which occurrence of it to wait for, counted from 1.
     Event(Occurrence, u32),
-    /// The protocol event with this number among those of its kind.
+    /// A step of the protocol that a node reports, such as a vote, and which event of that kind to
+    /// wait for, counted from 1.
     Protocol(EventKind, u32),
 }
 
@@ -54,7 +55,8 @@ const FIRST_START: &str = " in first-start";
 impl Trigger {
     /// Splits the notation of a fault into the fault itself and its trigger, which may be empty.
     pub(crate) fn split(text: &str) -> (&str, &str) {
-        // `disk n1: full after 64kb` has no trigger.
+        // The trigger starts at the first `after`, `before`, `at` or `on`. The exception is the
+        // `after` in `disk n1: full after 64kb`, which gives a size.
         let is_size_limit = |at: usize| {
             let rest = &text[at + " after ".len()..];
             text[..at].trim_end().ends_with("full")

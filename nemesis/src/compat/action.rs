@@ -1,4 +1,5 @@
-//! The released `FaultAction`. Programs may match on all of its variants, so it cannot grow.
+//! `FaultAction` as it was released in the stable API. Programs may match on all of its variants,
+//! so it cannot grow. New faults are added only to `ActionSpec`, which parses and prints for it.
 
 use std::{fmt, str::FromStr};
 
@@ -12,6 +13,7 @@ use crate::fault::{
     parse_notation,
 };
 
+/// The parse error for a fault that `ActionSpec` has, but `FaultAction` does not.
 const TOO_NEW: &str = "this fault works only in the `ordeal` program";
 
 /// Declares [`FaultAction`] and its conversions.

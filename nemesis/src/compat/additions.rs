@@ -1,4 +1,5 @@
-//! The released functions that add faults to a schedule. Themes have replaced them in the harness.
+//! Functions of the stable API that add faults to a generated schedule. The harness no longer calls
+//! them, because the themes of a default run, which are lists of steps, provide these faults.
 
 use super::{Schedule, plan};
 use crate::{
@@ -50,6 +51,7 @@ pub fn with_bit_rot(schedule: Schedule, spec: &PlanSpec) -> Schedule {
         return schedule;
     }
     let text = format!("damage {}: bit-flip 3", spaced(atlas::expendable(spec)));
+    // The damage lasts for two slots, and leaves the last slot of the run fault-free.
     let at_ms = spec.time_ms.saturating_sub(3 * SLOT_MS);
     let Some(damage) = scheduled(&text, spec, at_ms, 2 * SLOT_MS) else {
         return schedule;
@@ -89,6 +91,8 @@ fn fill_gaps(mut plan: FaultPlan, spec: &PlanSpec, texts: &[&str]) -> FaultPlan 
             } else {
                 SLOT_MS
             };
+            // If the new fault would come too close to `other`, try the time after it. Disk damage
+            // needs the longer margin, in which the nodes catch up.
             if other.at_ms < at_ms + SLOT_MS + margin_ms {
                 at_ms = at_ms.max(other.heal_ms().saturating_add(margin_ms));
             }

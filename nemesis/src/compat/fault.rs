@@ -1,4 +1,6 @@
-//! The released faults and their classes. These lists cannot grow.
+//! The faults and their classes as they were released in the stable API, and their conversions to
+//! the current types, [`FaultSpec`] and [`FaultKind`]. Programs may match on all variants, so these
+//! lists cannot grow.
 
 use std::{fmt, str::FromStr};
 

@@ -1,4 +1,5 @@
-//! The released injector, which runs the released faults through the [`FaultDriver`].
+//! The injector of the stable API. It converts its faults to the current types, runs them through
+//! the [`FaultDriver`], and converts the events and the results back.
 
 use serde::{Deserialize, Serialize};
 
@@ -168,13 +169,14 @@ impl FaultRecord {
 /// random schedules.
 const TIGHT_HEADROOM_MB: u32 = 1;
 
-/// Returns true if a fault of this kind can cause this kind of exit. This is the rule as it was
-/// released. Current code passes its own to the [`FaultDriver`].
+/// Returns true if `fault` can make a correct process exit in this way. This rule must stay as it
+/// was released. The harness passes a newer one to the [`FaultDriver`].
 fn can_cause(fault: &FaultSpec, exit: &UnexpectedExit) -> bool {
     match &fault.action {
         _ if !fault.may_stop_nodes() => false,
         ActionSpec::Custom(_) => true,
-        // Programs report a failed allocation in any words, and some do not check for one.
+        // A tight limit is assumed to be the cause even without an out-of-memory message. Programs
+        // word that message in many ways, and some crash because they do not check allocations.
         ActionSpec::Memory(limit) if limit.room_mb <= TIGHT_HEADROOM_MB => {
             exit.is_self_terminated() || Ending::of(exit).is_segmentation_fault()
         }
@@ -199,6 +201,7 @@ impl From<FaultRecord> for FaultReport {
     }
 }
 
+/// Converts `report`, the result of `planned`, to its released form.
 fn record(report: FaultReport, planned: &PlannedFault) -> FaultRecord {
     FaultRecord {
         planned: planned.clone(),
@@ -210,6 +213,7 @@ fn record(report: FaultReport, planned: &PlannedFault) -> FaultRecord {
     }
 }
 
+/// Converts `update` to its released form, or returns `None` if its class was not released.
 fn event(update: FaultUpdate) -> Option<FaultEvent> {
     Some(FaultEvent {
         time_ns: update.time_ns,

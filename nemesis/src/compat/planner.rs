@@ -1,4 +1,5 @@
-//! The functions of the planner and the doctor on released schedules.
+//! The stable API's functions for generating a [`Schedule`], for checking its disk damage, and for
+//! testing whether this machine can run it. Each delegates to the planner or the doctor.
 
 use std::collections::BTreeSet;
 
@@ -49,6 +50,7 @@ pub fn destroyed(schedule: &Schedule, count: u16) -> BTreeSet<Node> {
 pub fn too_close(schedule: &Schedule, count: u16) -> Option<(&PlannedFault, &PlannedFault)> {
     let plan = schedule.current();
     let (one, other) = plan.too_close(count)?;
+    // The pair refers to the converted plan. Return the faults at the same positions in `schedule`.
     let original = |fault| {
         schedule
             .faults

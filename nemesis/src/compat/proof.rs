@@ -1,4 +1,5 @@
-//! The released outcomes of faults and their evidence.
+//! The outcomes of faults and their evidence, as they were released in the stable API, and their
+//! conversions to and from the current types, [`FaultEffect`] and [`Confirmation`].
 
 use std::fmt;
 
@@ -45,6 +46,7 @@ impl Effect {
     }
 }
 
+// The macro supplies all variants, which `Proof` shares with `Confirmation`.
 with_measurements! {
     /// Evidence that a fault took effect.
     #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -100,7 +102,8 @@ impl From<Effect> for FaultEffect {
 }
 
 impl FaultEffect {
-    /// Returns the released outcome, which is indeterminate if it cannot hold the evidence.
+    /// Converts the outcome to its released form. A confirmed fault becomes indeterminate if
+    /// [`Proof`] has no variant for its evidence.
     pub(super) fn released(self) -> Effect {
         match self {
             Self::Installed(proof) => {

@@ -1,4 +1,5 @@
-//! The released schedules.
+//! Fault schedules as they were released in the stable API. Most methods convert the schedule to
+//! the current type, [`FaultPlan`], and delegate to that.
 
 use std::{collections::BTreeSet, fmt};
 
@@ -134,7 +135,8 @@ impl From<Schedule> for FaultPlan {
 }
 
 impl FaultPlan {
-    /// Returns the released faults, without their scopes and triggers.
+    /// Converts the plan to a schedule. This drops the scopes and triggers of its faults, and any
+    /// fault that the stable API lacks.
     pub(super) fn released(self) -> Schedule {
         let faults = self.faults.into_iter().filter_map(|scheduled| {
             Some(PlannedFault {

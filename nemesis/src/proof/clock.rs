@@ -36,7 +36,9 @@ impl fmt::Display for SkewedClock {
         let pid = self.pid;
         write!(f, "{node} pid {pid} clock {}", offset(self.ahead_ns))?;
         for (label, ns) in [("node reported", self.told_ns), ("finally", self.end_ns)] {
-            ns.map_or(Ok(()), |ns| write!(f, ", {label} {}", offset(ns)))?;
+            if let Some(ns) = ns {
+                write!(f, ", {label} {}", offset(ns))?;
+            }
         }
         Ok(())
     }

@@ -207,17 +207,19 @@ pub enum Cause {
         /// The start of the event's line.
         line: String,
     },
-    /// Damage was aimed at these files.
+    /// Disk damage was directed at these files and this region.
     Place(Aim),
 }
 
 impl Confirmation {
-    /// Returns true if a backend measured this, in a fault that was not aimed.
+    /// Returns true if this is itself a measurement: one of the variants that `with_measurements!`
+    /// declares.
     pub(crate) fn is_measurement(&self) -> bool {
         self.proof() == Some(self)
     }
 
-    /// Returns the backend's measurement, if there is one.
+    /// Returns the measurement, without the `CrashPoint` or `Aimed` that wraps it. Returns `None`
+    /// for the kinds of evidence that the stable API lacks.
     pub(super) fn proof(&self) -> Option<&Self> {
         match self {
             Self::CrashPoint { proof, .. } => Some(proof),
@@ -268,6 +270,7 @@ impl Confirmation {
     }
 }
 
+/// Returns the nodes of those `ended` processes that have a replacement.
 fn replaced(ended: &[impl StoppedProcess]) -> Vec<Node> {
     let replaced = ended.iter().filter(|process| process.successor().is_some());
     replaced.map(StoppedProcess::node).collect()
@@ -323,6 +326,7 @@ impl fmt::Display for Confirmation {
                 Ok(())
             }
             Self::Led { before, after } => {
+                // Each pair is a leader and its term.
                 let ((before, old), (after, new)) = (before, after);
                 write!(
                     f,

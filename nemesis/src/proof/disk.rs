@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::process::{Killed, Successor, ended};
 use crate::{node::Node, text::counted};
 
+// Implements `StoppedProcess`, through which a heal records each node's replacement process.
 ended! {
     PowerLost, killed;
     DamagedNode, killed;

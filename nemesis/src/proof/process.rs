@@ -10,8 +10,10 @@ use crate::{node::Node, text::counted};
 pub(crate) trait StoppedProcess {
     fn node(&self) -> Node;
 
+    /// Returns the process that replaced the stopped one, once it serves.
     fn successor(&self) -> Option<&Successor>;
 
+    /// Records the process that replaced the stopped one.
     fn replace(&mut self, successor: Successor);
 }
 

@@ -1,4 +1,7 @@
 //! Passes status changes and log lines to the faults that wait for them.
+//!
+//! A fault *arms* a *trap* for the occurrence that it awaits. The harness publishes everything that
+//! it observes on the nodes, and the trap *fires* at the matching occurrence.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -40,7 +43,7 @@ impl Occurrence {
 
     fn matches(&self, actual: &Self) -> bool {
         match (self, actual) {
-            // The notation keeps no other white space than single spaces.
+            // Parsing reduces the pattern's white space to single spaces, so do that to the line.
             (Self::Log(text), Self::Log(line)) => {
                 glob(&format!("*{text}*"), &spaced(line.split_whitespace()))
             }
@@ -63,6 +66,7 @@ impl fmt::Display for Occurrence {
 /// The faults that wait for an [`Occurrence`].
 #[derive(Debug, Default)]
 pub struct EventTraps {
+    /// The traps, by the id of their fault.
     traps: Mutex<BTreeMap<u32, Trap>>,
     fired: Condvar,
 }
@@ -72,6 +76,7 @@ struct Trap {
     wanted: Occurrence,
     /// For each node, the number of matching occurrences until the trap fires.
     remaining: BTreeMap<Node, u32>,
+    /// The node on which the trap fired and the time, once it has.
     fired: Option<(Node, Instant)>,
 }
 

@@ -1,4 +1,8 @@
 //! Holds the write of a protocol event for the fault that waits for it.
+//!
+//! A node reports steps of its protocol, such as a vote, by writing lines to a FUSE file that
+//! ordeal serves. A fault *arms* a *trap* for one kind of event. When the trap *fires*, that write
+//! does not return until the fault releases it, which blocks the writing thread at that step.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -145,11 +149,15 @@ impl ProtocolTraps {
 
     /// Waits up to `timeout` until the fault `id` holds an event, and returns that.
     pub(crate) fn await_held(&self, id: u32, timeout: Duration) -> Option<HeldEvent> {
-        let held = |state: &State| Some(state.traps.get(&id)?.fired.as_ref()?.0.clone());
+        let held = |state: &State| -> Option<HeldEvent> {
+            let (event, _write) = state.traps.get(&id)?.fired.as_ref()?;
+            Some(event.clone())
+        };
         let waited = self
             .fired
             .wait_timeout_while(lock(&self.state), timeout, |state| held(state).is_none());
-        held(&waited.unwrap_or_else(PoisonError::into_inner).0)
+        let (state, _) = waited.unwrap_or_else(PoisonError::into_inner);
+        held(&state)
     }
 
     /// Removes the trap of the fault `id`. If it holds a write, lets that return, and returns the

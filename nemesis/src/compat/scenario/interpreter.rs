@@ -1,4 +1,5 @@
-//! The released interpreter, which turns observations into actions.
+//! The scenario interpreter of the stable API. Its caller passes in observations of the cluster,
+//! and gets back the actions to perform. The current engine executes the steps on its own thread.
 
 use std::sync::{
     Mutex, PoisonError,

@@ -1,7 +1,8 @@
-//! A cluster that consists of the observations that the caller of an `Interpreter` passes in.
+//! Adapts the engine, which executes steps, to the polling interface of the stable `Interpreter`.
 //!
-//! The engine blocks between observations, whereas the caller polls. The engine therefore has its
-//! own thread, which runs only while the caller waits for its turn.
+//! The engine expects to drive a cluster and to block between observations. The interpreter's
+//! caller instead passes in one observation at a time, and gets back a [`Turn`] with the actions to
+//! perform. The engine therefore has its own thread, which runs only while the caller waits.
 
 use std::sync::mpsc::{Receiver, Sender};
 
@@ -15,6 +16,8 @@ use crate::{
     step::{FaultState, Observation, Step, Workload},
 };
 
+/// A cluster whose state is the caller's latest observation, and that collects the engine's actions
+/// instead of performing them.
 struct PolledCluster {
     observations: Receiver<Observation>,
     turns: Sender<Turn>,
@@ -52,6 +55,8 @@ impl DeadlineClock for PolledCluster {
 }
 
 impl Cluster for PolledCluster {
+    /// Hands the finished turn to the caller, and waits for the next observation. Returns false if
+    /// the caller has dropped its interpreter.
     fn tick(&mut self) -> bool {
         if self.turns.send(std::mem::take(&mut self.turn)).is_err() {
             return false;

@@ -1,4 +1,5 @@
-//! The released `Script`, for a cluster of identical nodes.
+//! A scenario's steps in the stable API, which supports only clusters of identical nodes. The
+//! methods delegate to the current type, [`StepList`].
 
 use std::time::Duration;
 
@@ -52,7 +53,8 @@ impl Script {
 
     /// Returns the maximum total time of the script's `wait` and `expect` steps.
     pub fn longest(&self) -> Duration {
-        // Released steps have no times in elections.
+        // The argument is the length of an election, for times such as `3 elections`. Released
+        // steps have only fixed times, so it is never used.
         self.current().longest(Duration::ZERO)
     }
 }

@@ -1,4 +1,5 @@
-//! The released `Step`, which has only fixed times, and neither `await` nor `or`.
+//! A scenario's step as it was released in the stable API, and its conversions to and from the
+//! current type. It has only fixed times, and lacks later additions such as `await` and `or`.
 
 use std::{fmt, time::Duration};
 
@@ -68,6 +69,7 @@ impl Step {
             },
             Self::Admin(command) => Current::Admin(command),
             Self::Heal(heal) => Current::Heal(heal),
+            // Waiting for time to pass is a plain sleep, unless the timeout would come first.
             Self::Wait {
                 until: Condition::Passed(time),
                 within,
@@ -103,6 +105,7 @@ impl Step {
             Current::Admin(command) => Self::Admin(command),
             Current::Await(_) | Current::Control(_) => return Err(too_new),
             Current::Heal(heal) => Self::Heal(heal),
+            // A released wait needs a timeout, so give it one that cannot expire first.
             Current::Sleep(time) => Self::Wait {
                 until: Condition::Passed(fixed(time)?),
                 within: fixed(time)? * 2,

@@ -1,4 +1,5 @@
-//! The response of the released interpreter to one observation.
+//! The response of the stable API's scenario interpreter to one observation of the cluster. The
+//! interpreter performs no I/O, so it returns the actions that its caller must perform.
 
 use std::time::Duration;
 
