@@ -5,6 +5,16 @@
 //!        10.77.0.254                        10.77.0.1            10.77.0.2
 //!             └──────────────── backend ────────┴────────────────────┘
 //! ```
+//!
+//! An *endpoint* is a node, or all clients together. An *edge* is one direction of the link between
+//! two endpoints. A backend injects two kinds of fault into edges:
+//!
+//! - A *partition*, called a *cut* in method names, drops every packet. Its edges are given as a
+//!   [`Grudge`], which is Jepsen's word for the set of blocked edges.
+//! - A *packet fault*, called a *shaping*, applies effects such as delay, loss or corruption.
+//!
+//! To *heal* a fault is to remove it. Each fault counts the packets that it affects, and these
+//! counters *confirm* it: they show that it had an effect.
 
 mod backend;
 mod backoff;
@@ -72,7 +82,9 @@ pub trait Network: Send + Sync {
         address(node)
     }
 
-    /// Returns the addresses that `to` has in the sockets of `seen_from`. The usual one is first.
+    /// Returns the addresses under which `to` can appear as the peer of a socket of `seen_from`.
+    /// The address that [`Self::address`] returns for a node comes first. Only the relay, the
+    /// backend that works without namespaces, has a second one.
     #[doc(hidden)]
     fn addresses_of(&self, to: Endpoint, _seen_from: Endpoint) -> Vec<Ipv4Addr> {
         vec![to.node().map_or(CLIENT_ADDRESS, |node| self.address(node))]
@@ -94,14 +106,14 @@ pub trait Network: Send + Sync {
     /// no fault of the target.
     fn bounds_tcp_backoff(&self) -> bool;
 
-    /// Returns the number of packets lost for reasons other than an injected fault, or `None` if
-    /// the backend cannot count them.
+    /// Returns the number of packets lost although no fault asked for it, for example because a
+    /// queue overflowed. Returns `None` if the backend cannot count them.
     fn lost_unasked(&self) -> Option<u64> {
         None
     }
 
-    /// Returns the interval at which to poll a fault's counters. The cost of a poll depends on the
-    /// backend.
+    /// Returns how long to wait between two reads ("looks") of a fault's counters with
+    /// [`Self::dropped`] or [`Self::shaped`]. A backend whose reads are expensive overrides this.
     fn look_interval(&self) -> Duration {
         Duration::from_millis(5)
     }
@@ -115,6 +127,8 @@ pub trait Network: Send + Sync {
     ///
     /// Fails if the backend fails.
     fn renew(&self, node: Node) -> Result<(), NetworkError> {
+        // By default, the namespace is kept, and this waits until the kernel has discarded the
+        // orphans: the sockets that outlive their process.
         orphan::await_orphans(self.namespace(node), node)
     }
 
@@ -124,7 +138,7 @@ pub trait Network: Send + Sync {
     /// # Errors
     ///
     /// Fails if an edge names an unknown node or the backend fails. Nothing is left installed,
-    /// unless the error is [`NetworkError::Half`].
+    /// unless the rollback fails too, which is reported as [`NetworkError::Half`].
     fn cut(&self, grudge: &Grudge) -> Result<PartitionId, NetworkError>;
 
     /// Removes the partition `cut`, leaving others in place, and returns the packets that it
@@ -180,7 +194,8 @@ pub trait Network: Send + Sync {
     /// Returns the installed packet faults.
     fn shapings(&self) -> Vec<PacketFaultId>;
 
-    /// Passes all packets through `tap`, for the fault `id`. Returns false if the backend cannot.
+    /// Shows all packets to `tap`, an observer that may withhold single packets, on behalf of the
+    /// fault `id`. Returns false if the backend does not support taps.
     #[doc(hidden)]
     fn tap(&self, _id: u32, _tap: Arc<dyn tap::Tap>) -> bool {
         false
@@ -190,7 +205,8 @@ pub trait Network: Send + Sync {
     #[doc(hidden)]
     fn untap(&self, _id: u32) {}
 
-    /// Returns the gates, if the backend can hold single messages.
+    /// Returns the controls for *gates*, which hold the messages on an edge until they are released
+    /// one by one. Returns `None` if the backend does not support gates.
     #[doc(hidden)]
     fn gates(&self) -> Option<&dyn gates::Gates> {
         None
@@ -212,7 +228,7 @@ pub enum NetworkError {
         /// The suggested fix.
         advice: &'static str,
     },
-    /// The sandbox already contains a network.
+    /// A network was created twice in one sandbox, which can contain only one at a time.
     #[error("this sandbox already has a network; drop it before creating another")]
     Twice,
     /// An edge names a node that is not in the network.
@@ -245,7 +261,7 @@ pub enum NetworkError {
     Tool {
         /// The path of the command.
         program: String,
-        /// The exit status and error output.
+        /// What the command reported: its exit status and its error output.
         said: String,
     },
     /// The backend does not support a packet effect.
@@ -254,7 +270,7 @@ pub enum NetworkError {
         /// The unsupported effect.
         effect: PacketEffect,
     },
-    /// Another process has removed the rules of a fault.
+    /// The iptables rules of an installed fault are missing, because another process deleted them.
     #[error("the rules of fault {id} on {of} were removed by another process")]
     Gone {
         /// The endpoint whose namespace lacks the rules.
@@ -263,7 +279,7 @@ pub enum NetworkError {
         id: u64,
     },
     /// The fault has been removed completely, but another process had already deleted some of its
-    /// rules or the jumps that lead to them.
+    /// iptables rules, or the jumps that lead to them. Its counters are therefore unreliable.
     #[error(
         "another process removed rules on {at} before fault {id} was healed, so it is unknown \
          how long the fault was fully active; it is now removed ({met})"
@@ -273,14 +289,16 @@ pub enum NetworkError {
         id: u64,
         /// The endpoints whose rules were removed.
         at: String,
-        /// The counters of the remaining rules.
+        /// The packets that the remaining rules had counted, formatted for display.
         met: String,
     },
-    /// The partition has been removed, but traffic may have crossed it.
+    /// The partition has been removed, but traffic may have crossed it while it was installed. Only
+    /// the backend without namespaces reports this. The string describes the traffic.
     #[error("traffic may have bypassed the partition: {0}; only namespaces can block that")]
     Bypassed(String),
-    /// Installing a fault failed on some endpoints, and so did the rollback. The fault remains
-    /// listed in [`Network::cuts`] or [`Network::shapings`], so that healing it can be retried.
+    /// The fault is half installed: installing it failed on some endpoints, and so did the
+    /// rollback. The fault remains listed in [`Network::cuts`] or [`Network::shapings`], so that
+    /// healing it can be retried.
     #[error(
         "failed to install fault {id}: {error}; rollback also failed, so the fault is still \
          active on {at}: {why}"
@@ -295,7 +313,8 @@ pub enum NetworkError {
         /// The error from the rollback.
         why: Box<NetworkError>,
     },
-    /// The rules or queues of a fault are still present after their removal.
+    /// The iptables rules or tc queues of a fault are still present after an attempt to remove
+    /// them.
     #[error("failed to remove fault {id}: its rules or queues are still present on {of}")]
     Stays {
         /// The endpoint whose namespace still has them.

@@ -45,8 +45,9 @@ pub struct OldConnection {
 }
 
 impl OldConnection {
-    /// Connects the endpoints of the first node-to-node edge of `grudge`. Returns `None` if there
-    /// is no such edge or the connection fails, for example because the edge is already blocked.
+    /// Connects the endpoints of the first node-to-node edge of `grudge`, the set of directed links
+    /// that a partition will block. Returns `None` if there is no such edge or the connection
+    /// fails, for example because the edge is already blocked.
     pub fn over(network: &dyn Network, grudge: &Grudge) -> Option<Self> {
         let ends = |edge: Edge| Some((edge.from.node()?, edge.to.node()?));
         let (from, to) = grudge.edges().find_map(ends)?;

@@ -1,6 +1,8 @@
 //! Gates, which hold the messages on a link until they are released or dropped.
 //!
-//! A *message* is a datagram, or the data of one write to a TCP connection.
+//! A *message* is a datagram, or the data of one write to a TCP connection. An *edge* is one
+//! direction of a link, and has one gate. Scenarios use gates to control the order in which nodes
+//! receive messages.
 
 use std::collections::BTreeSet;
 

@@ -6,6 +6,9 @@
 //!  clients ══ v0 ┘        and qdiscs on `eth0` (`queues`)
 //! ```
 //!
+//! In names, a *cut* is a partition, a *shaping* is a packet fault, and a *site* is an endpoint (a
+//! node, or the clients) whose namespace holds rules of a fault.
+//!
 //! This backend forwards at kernel speed and can be inspected with familiar tools (`nsenter -t PID
 //! -n iptables -nvL`). In exchange, a partition takes milliseconds to install rather than a
 //! microsecond and is not atomic across namespaces, random effects cannot be seeded, and effects
@@ -116,6 +119,8 @@ impl Iptables {
             .get_mut(&id)
             .expect("the fault was just inserted");
         let installed = self.install(fault, &queues);
+        // `Half` means that the rollback failed too. Such a fault stays listed, so it can be
+        // healed.
         if !matches!(installed, Ok(()) | Err(NetworkError::Half { .. })) {
             faults.installed.remove(&id);
         }
@@ -135,6 +140,8 @@ impl Iptables {
             .get_mut(&id)
             .expect("the fault is installed");
         let (repaired_sites, removed) = self.remove_rules(fault, &queues);
+        // Even if the removal failed, record where it found the base chains damaged, because the
+        // counters of other faults are unreliable there.
         faults.disturb(&repaired_sites);
         removed?;
         self.remove_queues(id, &queues.keys().copied().collect(), &queues)?;

@@ -1,4 +1,9 @@
 //! Anonymous network namespaces, and running threads and commands inside them.
+//!
+//! On a machine that forbids namespaces, a [`Namespace`] wraps a *substitute*, which redirects the
+//! node's socket calls instead. The node's processes are then recognized by a [`Mark`], a tag that
+//! they inherit. A namespace also carries its node's [`Boot`]: the boot id and the shared memory
+//! that a simulated power loss replaces.
 
 use std::{
     cell::{Cell, RefCell},
@@ -31,7 +36,7 @@ thread_local! {
 
 /// A substitute for a node's namespace, on a machine that forbids namespaces.
 pub(super) trait SubstituteNamespace: Debug + Send + Sync {
-    /// Gives the calling thread the node's view of the network, for good.
+    /// Gives the calling thread the node's view of the network. This cannot be undone.
     fn enter(&self) -> io::Result<()>;
 
     /// Configures `command` to start as a process of the node.
@@ -54,7 +59,8 @@ struct NamespaceHandle {
     fd: Arc<OwnedFd>,
     /// The number of times that the namespace has been replaced.
     renewals: u64,
-    /// Whether all threads are inside already. Entering it again would need a privilege.
+    /// Whether every thread of this process is already inside. Entering is then skipped, because
+    /// `setns` needs a privilege even in that case.
     is_current: bool,
     substitute: Option<Arc<dyn SubstituteNamespace>>,
     /// The current boot of the node's machine, once it has lost power.
@@ -112,6 +118,7 @@ impl Namespace {
     ) -> io::Result<T> {
         let thread = self.spawn("in a namespace", work)?;
         let result = thread.join().expect("work in a namespace does not panic");
+        // `work` may have opened sockets, which a substitute must learn about.
         self.refresh();
         Ok(result)
     }
@@ -156,7 +163,8 @@ impl Namespace {
         Ok(Self(Arc::new(Mutex::new(handle))))
     }
 
-    /// Returns the namespace of a process that uses no other one.
+    /// Returns the namespace of this process, which must not use any other. Entering it does
+    /// nothing, and so needs no privilege.
     #[doc(hidden)]
     pub fn of_this_process() -> io::Result<Self> {
         let namespace = Self::of_this_thread()?;

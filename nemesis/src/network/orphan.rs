@@ -1,4 +1,5 @@
-//! Waits out the orphaned sockets of a killed process, so that its peers are never notified.
+//! Waits until the *orphans* of a killed process are gone, so that its peers are never notified. An
+//! orphan is a connection that the kernel is still closing after its process has exited.
 //!
 //! The kernel keeps sending FIN or RST for a dead process, whereas a machine without power sends
 //! nothing. If a namespace cannot be replaced by a new one, the node stays partitioned while the

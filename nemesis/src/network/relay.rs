@@ -5,9 +5,13 @@
 //!  clients ── connect(n2) ──────────────────▶ n2's address ───┴─ relay ──▶ n2's real address
 //! ```
 //!
-//! Every node has addresses on the loopback interface (`relay/address.rs`). A seccomp filter moves
-//! its sockets to an address that nothing else uses, and the relay takes their place. It forwards
-//! streams and datagrams instead of packets, so it cannot lose, copy, reorder or corrupt one.
+//! Every node has addresses on the loopback interface (`relay/address.rs`). A seccomp filter makes
+//! the node bind its sockets to a private *real address*, and the relay listens in their place. It
+//! has one listening socket, an *entrance*, for each sender, and so knows which *edge* (sender and
+//! receiver) a connection uses.
+//!
+//! The relay forwards streams and datagrams instead of packets, so it cannot lose, duplicate,
+//! reorder or corrupt a packet. In names, a *cut* is a partition and a *shaping* a packet fault.
 
 mod address;
 mod argument;
@@ -63,8 +67,11 @@ const FILES_WANTED: u64 = 1 << 16;
 
 /// A network on the loopback interface, which a thread of this process forwards.
 pub struct Relay {
+    /// For each node, a substitute for a network namespace, which redirects its socket calls.
     namespaces: Vec<Namespace>,
+    /// The range of loopback addresses that this run uses.
     block: Block,
+    /// The relay's sockets and the installed faults.
     engine: Shared,
     /// The thread that runs the engine's tasks until the sender is dropped.
     thread: Option<(oneshot::Sender<()>, JoinHandle<()>)>,
@@ -79,8 +86,9 @@ impl Relay {
         [Delay, Reset, Refuse, Rate]
     };
 
-    /// Creates a network of `nodes` nodes for the run with this `mark`. `other_handlers`
-    /// returns the other handlers for the system calls of a node.
+    /// Creates a network of `nodes` nodes. `mark` is the tag that the run's processes inherit, by
+    /// which they can be found. A process can have only one seccomp listener, so the relay also
+    /// installs the node's other system call handlers, which `other_handlers` returns.
     pub(crate) fn create(
         mark: Mark,
         nodes: u16,
@@ -97,7 +105,7 @@ impl Relay {
             // A small cluster also works with the default limit.
             let _ = setrlimit(Resource::RLIMIT_NOFILE, files, hard);
 
-            let (block, claim) = claim()?;
+            let (block, claim) = claim_block()?;
             let tasks = runtime::Builder::new_current_thread()
                 .enable_all()
                 .build()?;
@@ -133,7 +141,8 @@ impl Relay {
         start().map_err(failed("start"))
     }
 
-    /// Returns the interfaces that the nodes have tried to use in vain, once for each node.
+    /// Returns the socket features, such as multicast, that the relay has denied to a node. Each
+    /// pair of a node and a feature appears once.
     pub fn denials(&self) -> Vec<Denial> {
         lock(&self.engine).denials.iter().copied().collect()
     }
@@ -148,11 +157,12 @@ impl Relay {
     }
 
     /// Describes traffic that may have crossed an edge of a healed partition, if there is any.
-    fn bypass(&self, dropped: &Dropped) -> io::Result<Option<String>> {
+    /// The keys of `dropped.packets` are the partition's edges.
+    fn find_bypass(&self, dropped: &Dropped) -> io::Result<Option<String>> {
         let is_cut = |edge: &Edge| dropped.packets.contains_key(edge);
         let mut engine = lock(&self.engine);
         let crossed = engine.datagrams.crossed.iter().copied().find(is_cut);
-        // Other partitions may block the same edge.
+        // Other partitions may block the same edge, so keep the record until the last is healed.
         if engine.faults.cuts.is_empty() {
             engine.datagrams.crossed.clear();
         }
@@ -188,9 +198,10 @@ impl Relay {
     }
 }
 
-/// Reserves a block of addresses. Successive runs get different ones, because the connections of
-/// the last one linger.
-fn claim() -> io::Result<(Block, UnixDatagram)> {
+/// Reserves a block of addresses by binding an abstract Unix socket that is named after it. The
+/// search starts at the process id, so that successive runs get different blocks: the closed
+/// connections of the previous run still occupy their ports for a while.
+fn claim_block() -> io::Result<(Block, UnixDatagram)> {
     for block in (0..BLOCKS).map(|index| (std::process::id() + index) % BLOCKS) {
         let name = SocketAddr::from_abstract_name(format!("ordeal-relay-{block}"))?;
         match UnixDatagram::bind_addr(&name) {
@@ -201,6 +212,7 @@ fn claim() -> io::Result<(Block, UnixDatagram)> {
     Err(io::Error::other("other runs use all loopback addresses"))
 }
 
+/// Returns a function that reports an I/O error as a failure of the relay's operation `call`.
 fn failed(call: &'static str) -> impl Fn(io::Error) -> NetworkError {
     move |source| NetworkError::Call {
         of: "the relay".to_owned(),
@@ -237,6 +249,7 @@ impl Network for Relay {
 
     fn lost_unasked(&self) -> Option<u64> {
         let engine = lock(&self.engine);
+        // A proxy is a UDP socket of the relay. The kernel drops datagrams if its buffer is full.
         let proxies = engine.datagrams.proxies.values();
         let overflowed = proxies
             .filter_map(|(proxy, ..)| proxy.upgrade())
@@ -246,19 +259,27 @@ impl Network for Relay {
 
     fn cut(&self, grudge: &Grudge) -> Result<PartitionId, NetworkError> {
         let cut = lock(&self.engine).faults.cut(grudge)?;
+        // The table has already changed, so the empty change only applies it to the sockets. If
+        // that fails, the partition is removed again.
         let undo = |_: &_| drop(self.change(|faults| faults.heal(cut)));
         self.change(|_| cut).inspect_err(undo)
     }
 
     fn heal(&self, cut: PartitionId) -> Result<Dropped, NetworkError> {
         let dropped = self.change(|faults| faults.heal(cut))??.dropped();
-        let bypass = self.bypass(&dropped);
-        let bypass = bypass.unwrap_or_else(|error| Some(format!("cannot list sockets: {error}")));
-        bypass.map_or(Ok(dropped), |why| Err(NetworkError::Bypassed(why)))
+        match self.find_bypass(&dropped) {
+            Ok(None) => Ok(dropped),
+            Ok(Some(why)) => Err(NetworkError::Bypassed(why)),
+            // Without the list of sockets, a bypass cannot be ruled out.
+            Err(error) => Err(NetworkError::Bypassed(format!(
+                "cannot list sockets: {error}"
+            ))),
+        }
     }
 
     fn dropped(&self, cut: PartitionId) -> Result<Dropped, NetworkError> {
         let engine = lock(&self.engine);
+        // The kernel drops the TCP packets of a partition, so collect its counts first.
         engine.update_gates().map_err(failed("count packets"))?;
         engine.faults.dropped(cut)
     }
@@ -300,7 +321,8 @@ impl Network for Relay {
     }
 
     fn untap(&self, id: u32) {
-        // The tap is gone in any case, and a failure concerns the sockets of a partition.
+        // `change` removes the tap even if it then fails to update the relay's sockets. Taps do not
+        // depend on that update, so the error is ignored.
         drop(self.change(|faults| faults.taps.remove(&id)));
     }
 }

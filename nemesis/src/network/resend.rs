@@ -1,4 +1,5 @@
-//! Reads the kernel's TCP timers to find out when connections will next retransmit.
+//! Reads the kernel's TCP timers to find out when connections will next retransmit. After a
+//! partition is healed, a connection that has backed off stays silent until then.
 //!
 //! This sends no packets, which a fault would count, and does not block.
 //!
@@ -34,12 +35,14 @@ pub(crate) fn last_attempt(
     network: &dyn Network,
     edges: impl Iterator<Item = Edge>,
 ) -> Result<Option<Instant>, NetworkError> {
+    // For each endpoint whose socket table must be read, the remote addresses to look for.
     let mut peers: BTreeMap<Endpoint, BTreeSet<Ipv4Addr>> = BTreeMap::new();
     for Edge { from, to } in edges {
         // Both ends can be backing off: one loses its data, and the other its acknowledgments.
         for (end, peer) in [(from, to), (to, from)] {
             let addresses = network.addresses_of(peer, end);
-            // Without namespaces, there is one table for all endpoints, and it can be long.
+            // A node with a mark has no namespace of its own, and shares the clients' socket table.
+            // That table can be long, so it is read only once.
             let has_table = |node: &Node| network.namespace(*node).mark().is_none();
             let owner = end
                 .node()
@@ -77,6 +80,7 @@ fn last_attempt_to(peers: &BTreeSet<Ipv4Addr>) -> io::Result<Option<Instant>> {
 /// not orphaned, and has already retransmitted.
 fn time_until_resend(line: &str, peers: &BTreeSet<Ipv4Addr>) -> Option<Duration> {
     const RETRANSMISSION_TIMER: &str = "01";
+    const ZERO_WINDOW_PROBE_TIMER: &str = "04";
     const SYN_SENT: &str = "02";
     const CLOSE_WAIT: &str = "08";
     let fields: Vec<&str> = line.split_whitespace().collect();
@@ -90,11 +94,12 @@ fn time_until_resend(line: &str, peers: &BTreeSet<Ipv4Addr>) -> Option<Duration>
     let (timer, when) = timer.split_once(':')?;
     let retries = match timer {
         RETRANSMISSION_TIMER => u32::from_str_radix(resent, 16).ok()?,
-        // The zero-window probe timer: the peer's window update may have been lost.
-        "04" => probes.parse().ok()?,
+        // Probes of a zero window back off too, and the peer's window update may have been lost.
+        ZERO_WINDOW_PROBE_TIMER => probes.parse().ok()?,
         _ => 0,
     };
     let ticks = u32::from_str_radix(when, 16).ok()?;
+    // The kernel rounds the remaining time down to whole ticks, so add one.
     (retries > 0).then(|| TICK * ticks.saturating_add(1))
 }
 

@@ -1,4 +1,5 @@
-//! Reads the kernel's socket tables, as the calling thread's namespace has them.
+//! Lists the TCP and UDP sockets in the calling thread's network namespace, from the text tables in
+//! `/proc/net` or through the faster netlink interface sock_diag(7).
 
 use std::{
     collections::BTreeSet,
@@ -25,7 +26,7 @@ pub(super) struct Listeners(pub(super) BTreeSet<(Protocol, SocketAddrV4)>);
 
 impl Listeners {
     pub(super) fn read() -> io::Result<Self> {
-        // Reading the TCP table takes milliseconds, but needs no kernel module.
+        // sock_diag may need a kernel module. The fallback always works, but takes milliseconds.
         let tcp = query_listeners().or_else(|_| listening())?.into_iter();
         let udp = read_table("udp", None)?.into_iter();
         let udp = udp.map(|row| (Protocol::Udp, row.local));
@@ -68,16 +69,19 @@ pub(super) fn listening() -> io::Result<Vec<SocketAddrV4>> {
     Ok(rows.iter().map(|row| row.local).collect())
 }
 
-/// Returns the sockets of `protocol`, one per line.
+/// Returns the text of the IPv4 and IPv6 tables of `protocol` ("tcp" or "udp"), with one socket per
+/// line.
 pub(super) fn table(protocol: &str) -> io::Result<String> {
     let read = |suffix| fs::read_to_string(format!("/proc/thread-self/net/{protocol}{suffix}"));
-    // Servers that listen on `::` appear in this file, which a kernel without IPv6 lacks.
+    // Servers that listen on `::` appear in the IPv6 table, which a kernel without IPv6 lacks.
     match read("6") {
         Err(error) if error.kind() == io::ErrorKind::NotFound => read(""),
         six => Ok(read("")? + &six?),
     }
 }
 
+/// Parses one line of a table. Returns `None` for the heading, and for a socket that is not in
+/// `state`, if one is given.
 fn row(line: &str, state: Option<&str>) -> Option<Row> {
     let fields = Vec::from_iter(line.split_whitespace());
     let [_, local, remote, actual_state, _, _, _, _, _, inode] = *fields.first_chunk()?;
@@ -96,6 +100,8 @@ fn row(line: &str, state: Option<&str>) -> Option<Row> {
 /// Parses the address in `ADDRESS:PORT`, if it is an IPv4 or IPv4-mapped address.
 pub(super) fn ipv4(field: &str) -> Option<Ipv4Addr> {
     let (address, _) = field.split_once(':')?;
+    // Addresses are printed as hexadecimal 32-bit words in native byte order. An IPv4-mapped
+    // address is this prefix, followed by the one word of the IPv4 address.
     let mapped = format!("{:016X}{:08X}", 0, u32::from_ne_bytes([0, 0, 0xFF, 0xFF]));
     let word = address.strip_prefix(&mapped).unwrap_or(address);
     let word = (word.len() == 8).then(|| u32::from_str_radix(word, 16).ok())??;
@@ -104,9 +110,8 @@ pub(super) fn ipv4(field: &str) -> Option<Ipv4Addr> {
 
 /// Returns the IPv4 addresses of the listening TCP sockets, from sock_diag(7).
 fn query_listeners() -> io::Result<Vec<SocketAddrV4>> {
-    // The lengths of `nlmsghdr`, and of it with `inet_diag_req_v2`.
-    const HEADER: usize = 16;
-    const REQUEST: u8 = 72;
+    const AF_INET: u8 = 2;
+    const AF_INET6: u8 = 10;
     const SOCK_DIAG_BY_FAMILY: i32 = 20;
 
     let family = AddressFamily::Netlink;
@@ -115,16 +120,10 @@ fn query_listeners() -> io::Result<Vec<SocketAddrV4>> {
 
     let mut found = Vec::new();
     let mut buffer = vec![0; 1 << 15];
-    // `AF_INET` and `AF_INET6`.
-    'families: for family in [2, 10] {
-        let mut request = [0; REQUEST as usize];
-        request[0] = REQUEST;
-        // `SOCK_DIAG_BY_FAMILY` with `NLM_F_REQUEST | NLM_F_DUMP`, on a little-endian machine.
-        request[4..8].copy_from_slice(&[20, 0, 1, 3]);
-        // `IPPROTO_TCP` in the state `TCP_LISTEN`.
-        request[HEADER..][..6].copy_from_slice(&[family, 6, 0, 0, 0, 4]);
-        rustix::io::write(&socket, &request)?;
+    'families: for family in [AF_INET, AF_INET6] {
+        rustix::io::write(&socket, &listeners_request(family))?;
 
+        // The response has one message for each socket, and ends with `NLMSG_DONE` and status 0.
         loop {
             let length = rustix::io::read(&socket, &mut buffer[..])?;
             let mut rest = &buffer[..length];
@@ -143,14 +142,35 @@ fn query_listeners() -> io::Result<Vec<SocketAddrV4>> {
     Ok(found)
 }
 
+/// The length of an `nlmsghdr`, with which every netlink message starts.
+const HEADER: usize = 16;
+/// The length of a sock_diag request: an `nlmsghdr`, followed by an `inet_diag_req_v2`.
+const REQUEST: u8 = 72;
+
+/// Builds the request for all listening TCP sockets of an address `family`, in little-endian order.
+fn listeners_request(family: u8) -> [u8; REQUEST as usize] {
+    let mut request = [0; REQUEST as usize];
+    request[0] = REQUEST;
+    // The type `SOCK_DIAG_BY_FAMILY` (20), and the flags `NLM_F_REQUEST | NLM_F_DUMP` (0x301).
+    request[4..8].copy_from_slice(&[20, 0, 1, 3]);
+    // The family, `IPPROTO_TCP` (6), two unused bytes, and the states `1 << TCP_LISTEN` (0x400).
+    request[HEADER..][..6].copy_from_slice(&[family, 6, 0, 0, 0, 4]);
+    request
+}
+
 /// Returns the local address in an `inet_diag_msg`, if it is an IPv4 or IPv4-mapped one.
 fn local_address(message: &[u8]) -> Option<SocketAddrV4> {
-    let [family, _, _, _, high, low, _, _, address @ ..] = *message.first_chunk::<24>()?;
+    // The skipped bytes are the socket's state, timer, retransmission count and remote port.
+    let [family, _, _, _, port_high, port_low, _, _, address @ ..] =
+        *message.first_chunk::<24>()?;
     let ip = match family.into() {
         libc::AF_INET => Ipv4Addr::from(*address.first_chunk::<4>()?),
         _ => Ipv6Addr::from(address).to_ipv4_mapped()?,
     };
-    Some(SocketAddrV4::new(ip, u16::from_be_bytes([high, low])))
+    Some(SocketAddrV4::new(
+        ip,
+        u16::from_be_bytes([port_high, port_low]),
+    ))
 }
 
 #[cfg(test)]

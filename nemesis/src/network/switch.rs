@@ -7,6 +7,12 @@
 //!                                           otherwise: write to the destination's device
 //! ```
 //!
+//! The *carrier* is the forwarding thread, and a *port* is its end of a namespace's device. An
+//! *edge* is one direction between two endpoints. In names, a *cut* is a partition (whose edges
+//! form a *grudge*), and a *shaping* is a packet fault. The switch can also stop single packets: a
+//! *tap* sees every packet and may withhold it, and a closed *gate* queues all messages of an edge
+//! until they are released.
+//!
 //! The sender is identified by its device, never by the source address of the packet. Offloads are
 //! disabled, so each packet is at most one MTU long, as on a physical link.
 
@@ -107,7 +113,7 @@ pub struct Switch {
     faults: Mutex<FaultTable>,
     shared: Arc<SharedState>,
     thread: Option<JoinHandle<()>>,
-    /// Declared last, so that the devices outlive the other fields.
+    /// The namespaces and their devices. This field is declared last, so that it is dropped last.
     wiring: Wiring,
 }
 
@@ -117,6 +123,7 @@ struct SharedState {
     /// The per-edge fault table. The forwarding thread locks it for one batch of packets at a time;
     /// other threads only replace it.
     matrix: Mutex<Matrix>,
+    /// Tells the forwarding thread to exit.
     quit: AtomicBool,
     /// An eventfd that interrupts the forwarding thread's epoll wait.
     wake: OwnedFd,
@@ -141,6 +148,7 @@ impl Switch {
     ) -> Result<Self, NetworkError> {
         let faults = FaultTable::new(nodes)?;
         let mut options = options.clone();
+        // Every IPv4 host must accept packets of 576 bytes.
         options.mtu = options.mtu.max(576);
         let (wiring, ports) = build::wire(nodes, &options)?;
         Self::start(wiring, ports, options, faults)
@@ -205,6 +213,21 @@ impl Switch {
         changed
     }
 
+    /// Gives `node` a new, empty namespace with a new TUN device. Its old sockets stay behind in
+    /// the old namespace, which the switch no longer serves.
+    fn replace_namespace(&self, node: Node) -> Result<(), NetworkError> {
+        let mut created = build::tun_ports([node], &self.options)?;
+        let (new_namespace, (new_port, _bounds_tcp_backoff)) = created.remove(0);
+        self.namespace(node).renew(&new_namespace);
+
+        // The forwarding thread owns the ports, so it must install the new one. Port 0 belongs to
+        // the clients, and port N to node N.
+        lock(&self.shared.fresh).push((usize::from(node.0), new_port));
+        self.wake();
+        Ok(())
+    }
+
+    /// Interrupts the forwarding thread's wait, so that it notices changes to the shared state.
     fn wake(&self) {
         // The write fails only if the eventfd's 64-bit counter overflows.
         let _ = rustix::io::write(&self.shared.wake, &1_u64.to_ne_bytes());
@@ -234,16 +257,17 @@ impl Network for Switch {
         Some(traffic.undelivered + traffic.overrun)
     }
 
+    /// Makes the old sockets of `node` unreachable, as a power loss does.
     fn renew(&self, node: Node) -> Result<(), NetworkError> {
+        // The edge serves only to check that `node` is in this network.
         check_nodes([Edge::new(node, Endpoint::Clients)], self.nodes())?;
         if self.wiring.veth.is_some() {
-            return orphan::await_orphans(self.namespace(node), node);
+            // With veth pairs, the node keeps its namespace. Wait until the kernel has discarded
+            // the orphans, which are the sockets that have outlived their process.
+            orphan::await_orphans(self.namespace(node), node)
+        } else {
+            self.replace_namespace(node)
         }
-        let (namespace, (port, _)) = build::tun_ports([node], &self.options)?.remove(0);
-        self.namespace(node).renew(&namespace);
-        lock(&self.shared.fresh).push((usize::from(node.0), port));
-        self.wake();
-        Ok(())
     }
 
     fn cut(&self, grudge: &Grudge) -> Result<PartitionId, NetworkError> {
@@ -273,6 +297,7 @@ impl Network for Switch {
 
     fn unshape(&self, shaping: PacketFaultId) -> Result<Shaped, NetworkError> {
         let healed = self.change(|faults| faults.unshape(shaping))?;
+        // Have the forwarding thread deliver the packets that this fault was delaying.
         self.wake();
         Ok(healed.shaped())
     }

@@ -1,4 +1,6 @@
-//! Taps, which see each packet that the switch is about to forward and may withhold it.
+//! Taps: observers that see each packet that the switch is about to forward, and may withhold it.
+//!
+//! A fault installs a tap to act at the exact moment at which a node sends a certain message.
 
 use std::{fmt::Debug, time::Instant};
 
@@ -10,6 +12,7 @@ pub(super) const PSH: u8 = 8;
 /// A TCP segment or a UDP datagram.
 #[derive(Debug, Clone, Copy)]
 pub struct Segment<'a> {
+    /// The sender and the receiver.
     pub(crate) edge: Edge,
     /// The source and the destination port.
     pub(crate) ports: [u16; 2],

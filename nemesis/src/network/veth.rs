@@ -1,4 +1,5 @@
-//! Connects every endpoint by a veth pair to a central namespace, the hub.
+//! Connects every endpoint (each node, and the clients) by a veth pair to a central namespace, the
+//! hub.
 //!
 //! ```text
 //!  n1 eth0 ══ v1 ┐
@@ -35,6 +36,7 @@ pub(super) struct VethPairs {
     pub(super) hub: Namespace,
     pub(super) clients: Namespace,
     pub(super) nodes: Vec<Namespace>,
+    /// Whether every namespace caps TCP's retransmission backoff.
     pub(super) bounds_tcp_backoff: bool,
 }
 
@@ -117,6 +119,7 @@ impl VethPairs {
 /// The timeout for carrier detection, which normally takes milliseconds.
 const CARRIER_DEADLINE: Duration = Duration::from_secs(5);
 
+/// Waits until `interface`, in the calling thread's namespace, can send packets.
 fn await_operation(interface: &str) -> io::Result<()> {
     let until = Instant::now() + CARRIER_DEADLINE;
     while !netlink::is_in_operation(interface)? {
@@ -137,6 +140,7 @@ impl Drop for VethPairs {
     }
 }
 
+/// Creates the hub namespace, and a veth pair from it to the namespace of each endpoint in `ends`.
 fn create_hub(ends: &[(Endpoint, Namespace)], mtu: u16) -> Result<Namespace, NetworkError> {
     let ends = ends.to_vec();
     let create = move || {

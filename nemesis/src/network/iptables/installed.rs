@@ -1,4 +1,8 @@
 //! Tracks the installed iptables faults and interprets their counters.
+//!
+//! A *cut* is a partition, and a *shaping* is a packet fault. An *edge* is one direction between
+//! two endpoints, and a *site* is an endpoint whose namespace holds rules of a fault. *Queues* are
+//! the tc qdiscs that delay or limit a site's outgoing packets.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -8,8 +8,10 @@
 //!                └── unmarked packets: sent directly
 //! ```
 //!
-//! Packet faults on the same edge share one link: their delays and jitters add up, and the lowest
-//! rate applies. Packets in a queue are lost when it is removed, as if a cable were unplugged.
+//! A *link* is the htb class for the packets to one destination, and its *leaves* are its queues.
+//! iptables rules mark each packet to select a leaf. Packet faults on the same link are combined:
+//! their delays and jitters add up, and the lowest rate applies. Packets in a queue are lost when
+//! it is removed, as if a cable were unplugged.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -64,10 +66,11 @@ impl EgressLink {
         }
     }
 
-    /// Adds the queueing effects of `shaping`.
+    /// Adds the queueing effects of the packet fault `shaping`.
     pub(super) fn add(&mut self, shaping: &Shaping) {
         let micros = |time: std::time::Duration| u64::try_from(time.as_micros()).unwrap_or(0);
         if let Some((shortest, range)) = shaping.delay() {
+            // netem takes the middle of the range, and a jitter to either side of it.
             self.delay_us += micros(shortest) + micros(range) / 2;
             self.jitter_us += micros(range) / 2;
         }
@@ -84,21 +87,26 @@ impl EgressLink {
         self.endpoint_index * 8 + 8
     }
 
+    /// Returns the queues that this link needs: one for each combination of marks that can occur.
     pub(super) fn leaves(&self) -> Vec<Leaf> {
+        // Whether each leaf is needed, and its marks. All four are numbered, so that a leaf keeps
+        // its class when others come or go.
         let all = [
             (true, 0),
             (self.holds_back, HELD),
             (self.corrupts, CORRUPTED),
             (self.holds_back && self.corrupts, HELD | CORRUPTED),
         ];
-        let numbered = (self.class() + 1..).zip(all);
-        let needed = numbered.filter(|(_, (is_needed, _))| *is_needed);
-        needed
-            .map(|(class, (_, marks))| Leaf {
-                marks: QUEUED | marks,
-                class,
-            })
-            .collect()
+        let mut leaves = Vec::new();
+        for (class, (is_needed, marks)) in (self.class() + 1..).zip(all) {
+            if is_needed {
+                leaves.push(Leaf {
+                    marks: QUEUED | marks,
+                    class,
+                });
+            }
+        }
+        leaves
     }
 
     /// Returns the `tc` arguments for the qdisc of `leaf`, including its handle.
@@ -112,6 +120,7 @@ impl EgressLink {
         let bytes = |rate: u64| (rate / 8).saturating_mul(buffer_us) / 1_000_000;
         let is_corrupt = leaf.marks & CORRUPTED != 0;
         if delay_us == 0 && !is_corrupt {
+            // A plain FIFO suffices, so netem is not needed. It holds at least two full packets.
             let limit = bytes(self.rate.unwrap_or(UNLIMITED)).clamp(3_000, 500_000_000);
             return format!("handle {:x}: bfifo limit {limit}", leaf.class);
         }
@@ -128,6 +137,7 @@ impl EgressLink {
         text
     }
 
+    /// Appends the `tc` commands that create or update this link's class and queues to `text`.
     fn install(&self, text: &mut String) {
         let link_class = self.class();
         let rate = self.rate.unwrap_or(UNLIMITED);

@@ -9,11 +9,14 @@
 //!  *filter   -S         flush the preceding output
 //! ```
 //!
-//! Each table in a batch rereads the kernel's state, so the second one reflects the removal. On
-//! exit, the command waits for the kernel to free the deleted rules, which takes longer than
-//! everything else, so its output is used as soon as it is complete ([`is_complete`]). Looking up
-//! how to print a match can cause the same wait, which the first listing avoids by printing every
-//! rule before anything is deleted.
+//! A *batch* is the input of one run. Each `*filter` section in it rereads the kernel's state, so
+//! the second one reflects the removal. The *base chains* are the permanent chains that jump to
+//! each fault's own.
+//!
+//! The batch is arranged for speed. On exit, the command waits for the kernel to free the deleted
+//! rules, which takes longer than everything else, so its output is used as soon as it is complete
+//! ([`is_complete`]). Printing a kind of match for the first time can cause the same wait. The
+//! first listing avoids that by printing every rule before anything is deleted.
 
 use super::rules::{self, RuleCount, batch};
 
@@ -89,6 +92,7 @@ impl Removal {
         };
         let mut undo = String::new();
         for line in self.undo.lines() {
+            // `-D` deletes a rule. Every other command names a chain as its first argument.
             let is_present = match line.split_once(' ') {
                 Some(("-D", rule)) => has_rule(rule),
                 Some((_, rest)) => rest.split(' ').next().is_some_and(has_chain),

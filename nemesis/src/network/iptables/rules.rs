@@ -9,8 +9,10 @@
 //! ```
 //!
 //! Packets are dropped at the receiver, because a sender would notice a local drop and retransmit
-//! immediately. All rules are in the `filter` table, so a batch is one transaction. A rule's
-//! comment names its edge and effect, and its counter confirms the fault.
+//! immediately. All rules are in the `filter` table, so a *batch*, the input of one command, is one
+//! transaction. A rule's comment names its *edge* (sender and receiver) and effect, and its counter
+//! shows whether the fault had an effect. In names, a *cut* is a partition, and a *shaping* is a
+//! packet fault.
 
 use std::collections::BTreeSet;
 
@@ -23,6 +25,7 @@ use crate::{
 
 /// The comment label of a rule that counts all packets on an edge.
 const ALL: &str = "packets";
+/// The comment label of a partition's rule.
 const CUT: &str = "cut";
 
 /// The text that precedes the edge and label in a rule's comment.
@@ -67,6 +70,7 @@ pub(super) fn repair(listed: &str) -> Option<String> {
         }
     }
 
+    // The order of the inbound rules matters, so if any is missing, all are written again.
     let steps = INBOUND_RULES.map(|step| format!("-A {step}\n"));
     if !steps.iter().all(|step| has(step.trim_end())) {
         if has("-N ORDEAL-IN") {
@@ -78,6 +82,7 @@ pub(super) fn repair(listed: &str) -> Option<String> {
     if !has(&format!("-A INPUT {HOOK_IN}")) {
         text.push_str(&format!("-I INPUT 1 {HOOK_IN}\n"));
     }
+    // The two jumps from `OUTPUT` must also stay in order, so both are inserted again.
     let is_hooked = |hook: &&str| has(&format!("-A OUTPUT {hook}"));
     if !HOOKS_OUT.iter().all(is_hooked) {
         for hook in HOOKS_OUT.into_iter().filter(is_hooked) {
@@ -123,6 +128,8 @@ pub(super) fn uncut(id: u64) -> String {
     unhook("ORDEAL-CUT", &chain(id))
 }
 
+/// Returns the lines that delete the jump from the chain `from` to `chain`, and then `chain`
+/// itself.
 fn unhook(from: &str, chain: &str) -> String {
     format!("-D {from} -j {chain}\n-F {chain}\n-X {chain}\n")
 }
@@ -185,7 +192,8 @@ pub(super) fn is_queued(shaping: &Shaping) -> bool {
 /// The way in which iptables and tc implement a packet effect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum KernelMechanism {
-    /// An inbound rule, given as its match arguments and its target.
+    /// An inbound rule, given as its match arguments and its target. `RECEIVER` in the target is a
+    /// placeholder for the receiver's address.
     Rule(&'static str, &'static str),
     /// A queue on the sender's interface. A fraction of the packets gets these marks; if they are
     /// 0, the effect applies to all packets.
@@ -208,9 +216,11 @@ pub(super) fn kernel_mechanism(effect: PacketEffect) -> KernelMechanism {
     }
 }
 
+/// Appends the receiver's rules for `edge`: one for each effect that needs no queue.
 fn shape_in(text: &mut String, chain: &str, edge: Edge, shaping: &Shaping) {
     // Duplicates arrive on the loopback interface, so they do not match again.
     let matches = format!("-A {chain} -i {INTERFACE} -s {}/32", address_of(edge.from));
+    // One rule counts all packets of the edge. If the fault has a queue, the sender has that rule.
     if !is_queued(shaping) {
         text.push_str(&format!("{matches} {}\n", comment(edge, ALL)));
     }
@@ -230,6 +240,7 @@ fn shape_in(text: &mut String, chain: &str, edge: Edge, shaping: &Shaping) {
 
 const REJECT: &str = "REJECT --reject-with tcp-reset";
 
+/// Appends the sender's rules for `edge`, which mark its packets for the queues.
 fn shape_out(text: &mut String, chain: &str, edge: Edge, shaping: &Shaping) {
     let matches = format!("-A {chain} -d {}/32", address_of(edge.to));
     if !is_queued(shaping) {
@@ -245,6 +256,7 @@ fn shape_out(text: &mut String, chain: &str, edge: Edge, shaping: &Shaping) {
         };
         let label = comment(edge, effect.name());
         let marked = match marks {
+            // The effect applies to every packet, so its rule only counts them.
             0 => label,
             _ => {
                 let chance = chance(shaping.share(effect));

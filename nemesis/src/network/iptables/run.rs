@@ -43,6 +43,7 @@ pub(super) fn run(
 
 struct ToolProcess {
     child: Child,
+    /// The time at which the command times out.
     until: Instant,
     /// An in-memory file. Unlike a pipe, it does not have to be drained while the command runs.
     stderr: File,
@@ -66,7 +67,12 @@ impl ToolProcess {
     /// Returns stdout as soon as it is complete or the command has exited successfully.
     fn output(mut self, is_complete: impl Fn(&str) -> bool) -> io::Result<String> {
         let mut bytes = Vec::new();
-        while self.read(&mut bytes).inspect_err(|_| self.stop())? > 0 {
+        loop {
+            // After a timeout or a failed read, the command must not be left running.
+            let count = self.read(&mut bytes).inspect_err(|_| self.stop())?;
+            if count == 0 {
+                break;
+            }
             let output = String::from_utf8_lossy(&bytes);
             if is_complete(&output) {
                 self.reap_in_background();

@@ -1,5 +1,8 @@
-//! Installs and removes a fault in parallel at its sites, the namespaces that it affects. If the
+//! Installs and removes a fault in parallel at its *sites*, the namespaces that it affects. If the
 //! installation fails at one site, it is rolled back at the others.
+//!
+//! At each site, a fault has iptables *rules*, and may have tc *queues* that delay or limit
+//! packets. The *base chains* are the permanent chains that jump to the rules of every fault.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -46,8 +49,8 @@ impl Iptables {
     }
 
     /// Removes the chains of `fault` and verifies the removal. Afterward, `fault.sites` holds the
-    /// sites that failed. Rules that another process deleted count as removed, and mark the fault
-    /// as disturbed.
+    /// sites that failed. Rules that another process deleted count as removed, but their site is
+    /// added to `fault.disturbed`, because the fault's counters are incomplete there.
     ///
     /// Also returns the sites whose base chains were damaged and have been repaired.
     pub(super) fn remove_rules(
@@ -138,7 +141,7 @@ impl Iptables {
         let mut remaining = fault.clone();
         let (_, removed) = self.remove_rules(&mut remaining, queues);
         fault.sites = remaining.sites;
-        let (why, at) = match removed {
+        let (rollback_error, still_active_at) = match removed {
             Err(why) => (why, &fault.sites),
             Ok(()) => match self.remove_queues(fault.id, &queue_sites, queues) {
                 Err(why) => (why, &queue_sites),
@@ -148,9 +151,9 @@ impl Iptables {
 
         Err(NetworkError::Half {
             id: fault.id,
-            at: joined(at, ", "),
+            at: joined(still_active_at, ", "),
             error: Box::new(error),
-            why: Box::new(why),
+            why: Box::new(rollback_error),
         })
     }
 
@@ -189,6 +192,7 @@ impl Iptables {
             let created = self.tools.tc(namespace, &queues::prepare(without, with));
             created.map(drop)
         });
+        // Only a command that never started is certain to have created nothing.
         sites.retain(|site| !matches!(created[site], Err(NetworkError::NotStarted { .. })));
         (sites, created.into_values().collect())
     }
@@ -208,6 +212,7 @@ impl Iptables {
 
             let commands = queues::prepare(with, without) + &queues::clear(with, without);
             let show_command = queues::show_command();
+            // `error` is returned only if the listing shows that the queues are still wrong.
             let (shown, error) = match self
                 .tools
                 .tc(namespace, &format!("{commands}{show_command}"))

@@ -1,7 +1,8 @@
 //! The loopback addresses of one run, and the rules that translate a node's addresses into them.
 //!
 //! Each run has a block of 64 × 256 addresses. An address encodes two numbers, called its sender
-//! and its receiver. In block 0, for example, n1 reaches n2 through `127.64.1.2`.
+//! and its receiver. They are usually node numbers; the constants below reserve some receivers for
+//! other uses. In block 0, for example, n1 reaches n2 through `127.64.1.2`.
 //!
 //! ```text
 //!   127 . X . Y + SENDER . RECEIVER      X and Y select the block
@@ -24,12 +25,13 @@ pub(super) const BLOCKS: u32 = 640;
 /// The number of address bits within a block: 6 for the sender, and 8 for the receiver.
 const BLOCK_BITS: u32 = 14;
 
-/// The receiver from which nodes get the datagrams of clients.
+/// The receiver number of the relay's UDP sockets that send the clients' datagrams on to nodes.
 const CLIENT_PROXY: u8 = 253;
-/// The receiver that stands for the clients.
+/// The receiver number that represents the clients.
 const CLIENT_HOST: u8 = 254;
 
-// The receivers that replace `::`, `127.0.0.1` and `::1`. A node may bind one port on all of them.
+// The receiver numbers that replace `::`, `127.0.0.1` and `::1`. They differ because a node may
+// bind the same port on each of these addresses.
 const ANY_V6: u8 = 100;
 const LOCAL_V4: u8 = 101;
 const LOCAL_V6: u8 = 102;
@@ -40,7 +42,7 @@ const LAST_ALIAS: u8 = 252;
 /// The address that Debian gives to the name of the machine.
 const HOST_NAME: Ipv4Addr = Ipv4Addr::new(127, 0, 1, 1);
 
-/// The addresses of one run.
+/// The addresses of one run, identified by an index below [`BLOCKS`].
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Block(pub(super) u32);
 
@@ -49,8 +51,8 @@ pub(super) struct Block(pub(super) u32);
 pub(super) enum Destination {
     /// The node itself, on the first of these addresses that has a socket.
     Own(Vec<Ipv4Addr>),
-    /// Likewise, but the address is also the machine's. If the node has no such socket, it means
-    /// another program, such as a DNS resolver.
+    /// An address that the node shares with the machine. It means the node itself if one of these
+    /// addresses has a socket, and otherwise another program, such as a DNS resolver.
     OwnOrMachine(Vec<Ipv4Addr>),
     /// Another endpoint.
     Peer(Endpoint),
@@ -59,6 +61,7 @@ pub(super) enum Destination {
 }
 
 impl Block {
+    /// Returns the address that encodes `sender` and `receiver`. The clients are sender 0.
     fn at(self, sender: Endpoint, receiver: u8) -> Ipv4Addr {
         let sender = sender.node().map_or(0, |_| host(sender));
         let in_first_block = u32::from_be_bytes([127, 64, sender, receiver]);
@@ -92,6 +95,8 @@ impl Block {
     pub(super) fn owner(self, address: Ipv4Addr) -> Option<Endpoint> {
         let node = match self.split(address)? {
             (_, CLIENT_HOST) => return Some(Endpoint::Clients),
+            // A receiver that replaces a wildcard or loopback address leads back to the sender.
+            // Any other receiver is the number of a node.
             (node, ANY_V6..=LAST_ALIAS) | (_, node) => node.into(),
         };
         (1..=NODES_MAX).contains(&node).then_some(Node(node).into())
@@ -103,8 +108,9 @@ impl Block {
         self.reachable(node).contains(&address).then_some(node)
     }
 
-    /// Returns the address for the proxy of the UDP socket of `owner` at `real`. The port is 0 if
-    /// any free one will do.
+    /// Returns the address for a proxy: the relay's socket that represents the UDP socket which
+    /// `owner` has at `real`. If a node has bound that socket inside the block, the proxy must have
+    /// the same port, because peers send to it. Otherwise the port is 0, for any free one.
     pub(super) fn proxy(self, owner: Endpoint, real: SocketAddrV4) -> (Ipv4Addr, u16) {
         match (owner, self.split(*real.ip())) {
             (Endpoint::Clients, _) => (self.at(owner, CLIENT_PROXY), 0),
@@ -169,13 +175,15 @@ fn alias(ip: Ipv4Addr) -> Option<u8> {
     if !ip.is_loopback() || in_blocks.contains(&ip) {
         return None;
     }
+    // There are fewer receivers than loopback addresses, so distant addresses may share one.
     let mut receivers = ALIASES;
     receivers.nth(u32::from(ip) as usize % ALIASES.len())
 }
 
 /// Returns the addresses of the machine's interfaces, except loopback addresses.
 pub(super) fn machine_addresses() -> Vec<IpAddr> {
-    // A sandbox that hides the interfaces leaves the nodes with their own addresses.
+    // Some sandboxes hide the interfaces. The list is then empty, and nodes can use only their
+    // loopback addresses.
     let interfaces = nix::ifaddrs::getifaddrs().into_iter().flatten();
     let addresses = interfaces.filter_map(|interface| {
         let address = interface.address?;
@@ -185,7 +193,7 @@ pub(super) fn machine_addresses() -> Vec<IpAddr> {
     addresses.filter(|ip| !ip.is_loopback()).collect()
 }
 
-/// Returns the receiver that stands for `endpoint`.
+/// Returns the receiver number that represents `endpoint`.
 fn host(endpoint: Endpoint) -> u8 {
     let number = |node: Node| u8::try_from(node.0).expect("there are at most NODES_MAX nodes");
     endpoint.node().map_or(CLIENT_HOST, number)

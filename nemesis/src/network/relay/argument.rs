@@ -17,10 +17,12 @@ pub(super) struct Argument<'a> {
 }
 
 impl<'a> Argument<'a> {
-    /// Returns `None` for another family, and for an address that the kernel will reject.
+    /// Reads the `sockaddr` of `length` bytes at `pointer`. Returns `None` if it is not an IP
+    /// address, or if it is unreadable or too short, which the kernel will reject.
     pub(super) fn read(memory: &'a File, pointer: u64, length: u64) -> Option<Self> {
         // This fits a `sockaddr_in`, or a `sockaddr_in6` up to the end of its address.
         let mut bytes = [0; 24];
+        // The length is a 32-bit argument, so the upper half of its register is meaningless.
         let length = usize::try_from(length & u64::from(u32::MAX))
             .ok()?
             .min(bytes.len());
@@ -41,6 +43,7 @@ impl<'a> Argument<'a> {
 
     /// Reads the address of the `msghdr` at `pointer`.
     pub(super) fn of_message(memory: &'a File, pointer: u64) -> Option<Self> {
+        // A `msghdr` begins with the address's pointer and length. A null pointer means no address.
         let mut words = [[0; 8]; 2];
         memory
             .read_exact_at(words.as_flattened_mut(), pointer)
@@ -65,11 +68,14 @@ impl<'a> Argument<'a> {
     }
 }
 
-/// Answers `getsockname` with `address`. `pointers` are its last two arguments.
+/// Answers `getsockname` with `address`. `pointers` are its last two arguments: the caller's
+/// buffer, and a length that holds the buffer's capacity and receives the address's full size.
 pub(super) fn answer(memory: &File, pointers: [u64; 2], address: SocketAddr) -> io::Result<()> {
     const AF_INET: u16 = 2;
     const AF_INET6: u16 = 10;
     let [address_pointer, length_pointer] = pointers;
+    // After the family and the port, a `sockaddr_in` has the address and 8 bytes of padding. A
+    // `sockaddr_in6` has the flow label, the address and the scope id.
     let (family, rest) = match address.ip() {
         IpAddr::V4(ip) => (AF_INET, [&ip.octets()[..], &[0; 8]].concat()),
         IpAddr::V6(ip) => (AF_INET6, [&[0; 4][..], &ip.octets(), &[0; 4]].concat()),

@@ -4,8 +4,9 @@
 //!  sender ─▶ read ─▶ taps ─▶ reset? rate, delay ─▶ queue ─▶ partition? ─▶ write ─▶ receiver
 //! ```
 //!
-//! The data of one read counts as one packet. The end of the stream and a reset take the same path.
-//! A partition holds them all back until it is healed.
+//! An *edge* is one direction between two endpoints, and a *tap* is an observer that may withhold
+//! data. Faults treat the data of one read, a *piece*, as one packet. The end of the stream and a
+//! reset are pieces too. A partition holds all pieces back until it is healed.
 
 use std::{
     sync::atomic::{AtomicBool, Ordering::Relaxed},
@@ -27,9 +28,11 @@ use crate::{
 
 /// The bytes that may wait in one direction, like a TCP window.
 const WINDOW: usize = 1 << 20;
-/// The size of one read under a packet fault. Connections take turns on a slow link.
+/// The size of one read under a packet fault. It is small, so that connections that share a rate
+/// limit take turns.
 const SHAPED_READ: usize = 4096;
-/// The time by which reads precede a slow link, so that coarse timers do not leave it idle.
+/// How long before a rate-limited link becomes free the next read starts. Timers are coarse, so
+/// starting exactly on time would leave the link idle.
 const READ_AHEAD: Duration = Duration::from_millis(3);
 
 /// The result of one read.
@@ -52,21 +55,26 @@ impl Piece {
 
 /// The reason why a connection is over.
 pub(super) enum Closed {
+    /// Both streams have ended normally.
     InOrder,
     Reset,
 }
 
 /// What the two directions of a connection share.
 pub(super) struct Connection {
+    /// The active faults of each edge. Subscribers are woken whenever they change.
     pub(super) matrix: watch::Sender<Matrix>,
-    /// For each socket, whether a write to it has failed, so that the end of its stream is a reset.
+    /// For each of the two sockets, whether a write to it has failed. The failed write consumes the
+    /// socket's error, so a later read reports a normal end, which must be treated as a reset.
     pub(super) is_broken: [AtomicBool; 2],
     /// Whether the end of one stream has been delivered.
     pub(super) is_half_closed: AtomicBool,
 }
 
 impl Connection {
-    /// Forwards the direction `edge`, from the first of `ports` to the second.
+    /// Forwards the direction `edge`, from the first of `ports` to the second, until the connection
+    /// is over. One loop reads pieces and queues them, while another delivers them when they are
+    /// due.
     pub(super) async fn forward(
         &self,
         edge: Edge,
@@ -100,6 +108,8 @@ impl Connection {
                     }
                 };
 
+                // A piece that is already due bypasses an empty queue, unless a partition (a cut)
+                // blocks the edge.
                 let can_skip_queue =
                     window.available_permits() == WINDOW && arrival <= Instant::now();
                 if can_skip_queue && changes.borrow().on(edge).cuts.is_empty() {
@@ -107,7 +117,8 @@ impl Connection {
                     continue;
                 }
 
-                // The extra byte makes an empty piece count too, so that nothing overtakes it.
+                // Waiting for space in the window slows the sender down. The extra byte makes an
+                // empty piece occupy the window too, so that no later piece bypasses it.
                 let window_share =
                     window.acquire_many(u32::try_from(size + 1).expect("reads are short"));
                 let _ = queue.send((arrival, piece, window_share.await));
@@ -153,7 +164,8 @@ impl Connection {
         }
     }
 
-    /// Waits for the next piece. Only a reset can follow once the relay `has_read_all`.
+    /// Waits for the next piece. `has_read_all` means that the stream has ended, so that only a
+    /// reset can follow.
     async fn read(&self, edge: Edge, from: &mut ReadHalf<'_>, has_read_all: bool) -> Piece {
         if has_read_all {
             drop(from.ready(Interest::ERROR).await);
@@ -189,7 +201,9 @@ impl Connection {
         while !rest.is_empty() {
             let write = || Ok(send(to, rest, SendFlags::NOSIGNAL)?);
             let sent = to.async_io(Interest::WRITABLE, write).await;
-            // The write has consumed the error. The other direction may still have data to read.
+            // A failed write discards the piece, and only marks the socket as broken. The other
+            // direction may still have data to read from that socket, and reports the reset
+            // afterward. If that direction has already ended, the reset is reported here.
             self.is_broken(edge.reversed())
                 .fetch_or(sent.is_err(), Relaxed);
             if sent.is_err() && self.is_half_closed.load(Relaxed) {

@@ -1,8 +1,13 @@
-//! Forwards UDP datagrams.
+//! Forwards UDP datagrams through the relay, and applies the network faults to them.
 //!
-//! Each UDP socket has a proxy in the relay. A datagram arrives at the receiver's proxy, and leaves
-//! through the sender's. A socket that a node has bound has its proxy on the same port of the
-//! node's usual address. That of a client's socket, or of a node's unbound one, has a free port.
+//! Each UDP socket of an endpoint (a node, or the clients) is represented by a *proxy*, which is a
+//! socket of the relay. A datagram arrives at the receiver's proxy and leaves through the sender's,
+//! so that the reply passes through the relay too. If a node has bound its socket, the proxy has
+//! the same port on the node's public address. Other proxies get any free port.
+//!
+//! An *unbound* socket is one that sends without calling `bind`. The kernel binds it to 0.0.0.0, so
+//! other nodes can reach it without the relay, and its address does not identify its node. This
+//! module records when traffic may therefore have bypassed a partition.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -25,26 +30,32 @@ use crate::{
 /// The size of a receive buffer, if the kernel permits it.
 const BUFFER_BYTES: usize = 16 << 20;
 
-/// A UDP socket and its endpoint.
+/// A UDP socket: the endpoint that owns it, and the address to which it is really bound.
 type EndpointSocket = (Endpoint, SocketAddrV4);
 
+/// The relay's UDP state. An [`Edge`] is a sender and a receiver.
 #[derive(Default)]
 pub(super) struct Datagrams {
-    /// Each proxy with its task and its socket's address, by that socket's endpoint and port.
+    /// The proxies, by the owner and the port of the socket that each represents. A value holds the
+    /// proxy, the task that forwards its datagrams, and the represented socket's IP address.
     pub(super) proxies: BTreeMap<(Endpoint, u16), (Weak<UdpSocket>, AbortHandle, Ipv4Addr)>,
     /// The node of each unbound socket that has sent, by inode.
     pub(super) unbound: BTreeMap<u64, Endpoint>,
-    /// The blocked edges that a datagram of an unknown sender may have crossed.
+    /// The partitioned edges that a datagram may have crossed, because its sender was unknown.
     pub(super) crossed: BTreeSet<Edge>,
-    /// The edges and ports to which nodes have sent since the sockets were listed.
+    /// The edge and destination port of each datagram that a node has sent to another endpoint
+    /// since the relay last listed the machine's sockets.
     pub(super) addressed: BTreeSet<(Edge, u16)>,
-    /// The nodes that have sent since then, to any address, each with the port.
+    /// The sender and destination port of each datagram that a node has sent in that period,
+    /// regardless of its destination address.
     pub(super) sent: BTreeSet<(Endpoint, u16)>,
     /// The edges on which a node sends to the real port of an unbound socket, which has no proxy.
     pub(super) direct: BTreeSet<Edge>,
 }
 
+/// A datagram that waits to be delivered.
 struct Datagram {
+    /// The time of delivery, after any injected delay.
     due: Instant,
     edge: Edge,
     /// The sender's proxy.
@@ -54,15 +65,24 @@ struct Datagram {
 }
 
 impl Engine {
+    /// Returns true if a UDP socket is bound to `port` on 0.0.0.0, as an unbound socket is.
+    fn has_wildcard_socket(&self, port: u16) -> bool {
+        let wildcard = self.listeners.find(Udp, &[Ipv4Addr::UNSPECIFIED], port);
+        wildcard.is_some()
+    }
+
     /// Records the edges on which recent datagrams have gone to an unbound socket directly.
     fn note_direct_traffic(&mut self) -> io::Result<()> {
         for (edge, port) in std::mem::take(&mut self.datagrams.addressed) {
-            let wildcard = self.listeners.find(Udp, &[Ipv4Addr::UNSPECIFIED], port);
-            self.datagrams.direct.extend(wildcard.map(|_| edge));
+            if self.has_wildcard_socket(port) {
+                self.datagrams.direct.insert(edge);
+            }
         }
+
+        // An unbound socket also receives datagrams for any other address of the machine. Their
+        // receiver is found by port in the kernel's socket table, which is slow to read.
         let mut sent = std::mem::take(&mut self.datagrams.sent);
-        let wildcard = |port| self.listeners.find(Udp, &[Ipv4Addr::UNSPECIFIED], port);
-        sent.retain(|(_, port)| wildcard(*port).is_some());
+        sent.retain(|(_, port)| self.has_wildcard_socket(*port));
         if sent.is_empty() {
             return Ok(());
         }
@@ -80,31 +100,36 @@ impl Engine {
     }
 
     /// Opens and closes proxies, so that they match the sockets that exist.
+    /// A failure does not stop the remaining work, and the first error is returned.
     pub(super) fn update_proxies(&mut self) -> io::Result<()> {
-        let noted = self.note_direct_traffic();
+        let mut result = self.note_direct_traffic();
+        self.close_unused_proxies();
+        for (owner, real) in self.reachable(Udp) {
+            let opened = self.proxy(owner, real).map(drop);
+            result = result.and(opened);
+        }
+        result
+    }
+
+    /// Closes each proxy whose socket no longer exists.
+    fn close_unused_proxies(&mut self) {
         let proxies = &mut self.datagrams.proxies;
         let unused = proxies.extract_if(.., |(owner, port), (proxy, _, real)| {
             let [v4, v6] = self.block.reachable(*owner);
             let addresses = [v4, v6, *real, Ipv4Addr::UNSPECIFIED];
-            // Delayed datagrams keep the proxy of their sender.
+            // The proxy's task holds one reference. Any other belongs to a delayed datagram, which
+            // still has to leave through this proxy.
             proxy.strong_count() <= 1 && self.listeners.find(Udp, &addresses, *port).is_none()
         });
         unused.for_each(|(_, (_, task, _))| task.abort());
-        let bound = self.reachable(Udp).into_iter();
-        let results = bound.map(|(owner, real)| self.proxy(owner, real).map(drop));
-        results.fold(noted, io::Result::and)
     }
 
     /// Returns the proxy of the socket of `owner` at `real`, and opens it if necessary.
     fn proxy(&mut self, owner: Endpoint, real: SocketAddrV4) -> io::Result<Arc<UdpSocket>> {
         let key = (owner, real.port());
         let _context = self.runtime.enter();
-        if let Some(proxy) = self
-            .datagrams
-            .proxies
-            .get(&key)
-            .and_then(|(proxy, ..)| proxy.upgrade())
-        {
+        let existing = self.datagrams.proxies.get(&key);
+        if let Some(proxy) = existing.and_then(|(proxy, ..)| proxy.upgrade()) {
             return Ok(proxy);
         }
         let socket = std::net::UdpSocket::bind(self.block.proxy(owner, real))?;
@@ -126,6 +151,7 @@ impl Engine {
     ) -> io::Result<Option<Datagram>> {
         let (to, real) = receiver;
         let sender = self.sender(source)?;
+        // The matrix holds the active faults of each edge. An unknown sender counts as a client.
         let matrix = self.matrix.borrow();
         let edge = Edge::new(sender.unwrap_or(Endpoint::Clients), to);
         if !matrix.on(edge).passes() {
@@ -137,6 +163,8 @@ impl Engine {
             return Ok(None);
         };
 
+        // Any node may have sent the datagram, so it may have crossed any partition (cut) that
+        // blocks an edge to the receiver.
         if sender.is_none() {
             let edges = Node::first(NODES_MAX).map(|from| Edge::new(from, to));
             let blocked = edges.filter(|edge| !matrix.on(*edge).cuts.is_empty());
@@ -156,17 +184,25 @@ impl Engine {
         }))
     }
 
-    /// Returns the endpoint of the socket `source`, unless it has been closed and may be a node's.
+    /// Returns the endpoint that sent a datagram from `source`. Returns `None` if the sending
+    /// socket has already been closed, and may have been an unbound socket of a node.
     fn sender(&self, source: SocketAddrV4) -> io::Result<Option<Endpoint>> {
-        let owner = self.block.owner(*source.ip());
-        let unbound = &self.datagrams.unbound;
-        if owner.is_some() || unbound.is_empty() {
-            return Ok(owner.or(Some(Endpoint::Clients)));
+        if let Some(owner) = self.block.owner(*source.ip()) {
+            return Ok(Some(owner));
         }
-        let mut rows = read_table("udp", None)?;
-        rows.retain(|row| row.local.port() == source.port());
-        let node = rows.iter().find_map(|row| unbound.get(&row.inode));
-        Ok((!rows.is_empty()).then(|| node.copied().unwrap_or(Endpoint::Clients)))
+
+        // An address outside the run's block belongs to a client, or to a node's unbound socket.
+        let unbound = &self.datagrams.unbound;
+        if unbound.is_empty() {
+            return Ok(Some(Endpoint::Clients));
+        }
+        let mut sockets = read_table("udp", None)?;
+        sockets.retain(|socket| socket.local.port() == source.port());
+        if sockets.is_empty() {
+            return Ok(None);
+        }
+        let node = sockets.iter().find_map(|socket| unbound.get(&socket.inode));
+        Ok(Some(node.copied().unwrap_or(Endpoint::Clients)))
     }
 }
 
@@ -178,7 +214,8 @@ async fn serve(engine: Shared, proxy: Arc<UdpSocket>, socket: EndpointSocket) {
     let mut delayed = BTreeMap::<(Instant, u64), Datagram>::new();
     for number in 0.. {
         let until_next_due = delayed.keys().next().map(|(due, _)| *due - Instant::now());
-        // Only datagrams that are due within this time are examined below.
+        // How far into the future to search for datagrams to deliver. Normally, only those that are
+        // already due need to be examined.
         let mut horizon = Duration::ZERO;
         tokio::select! {
             received = proxy.recv_from(&mut buffer) => {
@@ -193,18 +230,20 @@ async fn serve(engine: Shared, proxy: Arc<UdpSocket>, socket: EndpointSocket) {
                 }
             }
             () = sleep(until_next_due.unwrap_or_default()), if until_next_due.is_some() => {}
-            // The end of a packet fault releases datagrams however long their delay is.
+            // A packet fault may have been healed, which releases its datagrams however long their
+            // delay is. All of them must therefore be examined.
             _ = changes.changed() => horizon = Duration::from_secs(u32::MAX.into()),
         }
 
         let now = Instant::now();
         let matrix = changes.borrow();
+        // An edge has one link for each of its packet faults, so without links nothing is delayed.
         let is_due =
             |datagram: &Datagram| datagram.due <= now || matrix.on(datagram.edge).links.is_empty();
         let within_horizon = ..(now + horizon, u64::MAX);
         for (_, datagram) in delayed.extract_if(within_horizon, |_, datagram| is_due(datagram)) {
             if matrix.on(datagram.edge).passes() {
-                // A datagram may be lost.
+                // UDP does not guarantee delivery, so a failed send needs no handling.
                 let _ = sendto(
                     &datagram.through,
                     &datagram.bytes,

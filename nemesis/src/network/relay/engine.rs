@@ -1,11 +1,14 @@
 //! The state that the relay's tasks share with the threads that inject faults or redirect calls.
 //!
-//! The relay has an entrance, a listening socket, for each sender and each port of a node. It
-//! exists only while the node listens, so that the kernel refuses connections to a dead one. During
-//! a partition it exists in any case, and drops every attempt.
+//! The relay has an *entrance*, a listening socket, for each sender and each port of a node. An
+//! entrance exists only while the node listens, so that the kernel refuses connections to a dead
+//! node. During a partition it exists regardless, because connection attempts must then time out
+//! instead of being refused. The engine learns which ports are open by a periodic *scan* of the
+//! machine's sockets. A [`Gate`] makes the kernel drop the packets of one of the relay's sockets
+//! during a partition.
 //!
-//! The tasks own all sockets, so those close with the runtime. A thread that stands inside a node
-//! must not use the engine, because the sockets that it opens would be redirected.
+//! The tasks own all sockets, so those close with the runtime. A thread that has entered a node's
+//! substitute namespace must not use the engine, because its sockets would be redirected too.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -51,15 +54,19 @@ const SCAN_INTERVAL_MIN: Duration = Duration::from_millis(2);
 
 pub(super) type Shared = Arc<Mutex<Engine>>;
 
-/// The way from one endpoint to a port of another.
+/// A sender and a receiver, and the receiver's port.
 type Route = (Edge, u16);
 
 pub(super) struct Engine {
+    /// A reference to the engine itself, for the tasks that it spawns.
     pub(super) this: Weak<Mutex<Self>>,
+    /// The run's range of loopback addresses.
     pub(super) block: Block,
     pub(super) runtime: Handle,
+    /// The contents of `faults`, arranged by edge and published to the forwarding tasks.
     pub(super) matrix: watch::Sender<Matrix>,
     pub(super) faults: FaultTable,
+    /// The listening TCP sockets and the UDP sockets that the last scan found.
     pub(super) listeners: Listeners,
     scan_interval: Duration,
     scan_soon: Arc<Notify>,
@@ -70,6 +77,7 @@ pub(super) struct Engine {
     pub(super) ports: Ports,
     /// The inodes of the sockets by which nodes have connected to themselves.
     pub(super) own_connections: BTreeSet<u64>,
+    /// The nodes' attempts to use socket features that the relay does not support.
     pub(super) denials: BTreeSet<Denial>,
     /// The number of the relay's own system calls that have failed.
     pub(super) failures: u64,
@@ -155,7 +163,8 @@ impl Engine {
     pub(super) fn apply_faults(&mut self) -> io::Result<()> {
         let counted = self.update_gates();
         self.matrix.send_replace(self.faults.matrix());
-        // The entrance of a dead node must be gone before its gate opens.
+        // The entrance of a dead node must be closed before its gate opens. Otherwise, it would
+        // accept a connection that should be refused.
         let updated = counted.and(self.update_entrances());
         updated.and(self.update_gates())
     }
@@ -176,7 +185,8 @@ impl Engine {
             return false;
         }
         self.entrances.entry(route).or_default();
-        // Nothing announces that a socket was closed, or that the clients have opened one.
+        // The relay intercepts neither `close` nor the clients' calls. The last scan may thus list
+        // a socket that has been closed since, or lack one that the clients have opened.
         let may_be_stale = self.target(route).is_some() || edge.to == Clients;
         if may_be_stale || self.is_expecting_socket() {
             self.scan();
@@ -188,7 +198,7 @@ impl Engine {
 
     /// Opens and closes the entrances. After a failure, it continues with the others.
     fn update_entrances(&mut self) -> io::Result<()> {
-        // Nothing announces the connections of clients.
+        // The clients' calls are not intercepted, so their entrances must be opened in advance.
         for (to, address) in self.reachable(Protocol::Tcp) {
             let route = (Edge::new(Clients, to), address.port());
             self.entrances.entry(route).or_default();
@@ -198,6 +208,8 @@ impl Engine {
         results.fold(Ok(()), io::Result::and)
     }
 
+    /// Opens the entrance of `route` if its receiver listens or is partitioned from the sender, and
+    /// closes it otherwise.
     fn update_entrance(&mut self, route @ (edge, port): Route) -> io::Result<()> {
         let is_wanted = self.target(route).is_some() || self.blocks(edge);
         match self.entrances[&route].upgrade() {
@@ -219,7 +231,7 @@ impl Engine {
         Ok(())
     }
 
-    /// Puts `socket` under the partitions of `edges`.
+    /// Creates a gate that drops the packets of `socket` while a partition blocks any of `edges`.
     fn gate(&mut self, socket: impl AsFd, edges: &[Edge]) -> io::Result<Arc<Gate>> {
         let gate = Arc::new(Gate::new(socket, edges)?);
         self.gates.push(Arc::downgrade(&gate));
@@ -245,13 +257,15 @@ impl Engine {
         !self.blocks(edge) && links.iter().any(|link| lock(link).refuses())
     }
 
-    /// Continues an accepted connection to the node, which sees the sender's usual address.
+    /// Connects to the receiver on behalf of a connection that an entrance has accepted, and starts
+    /// forwarding between the two. The receiver sees the sender's public address.
     fn connect(&mut self, route: Route, accepted: (TcpStream, SocketAddr)) -> io::Result<()> {
         let (edge, port) = route;
         // `near` is connected to the sender, and `far` to the receiver.
         let (mut near, source) = accepted;
 
-        // A node's attempt was already checked when its system call was intercepted.
+        // Closing `near` with a linger time of zero resets the connection. Only clients are refused
+        // here, because `admit` has already checked a node's attempt.
         if edge.from == Clients && self.refuses(edge) {
             return near.set_zero_linger();
         }
@@ -291,9 +305,11 @@ impl Engine {
     }
 }
 
+/// Scans the sockets whenever the interval expires, or shortly after `scan_soon` is notified.
 async fn keep_scanning(engine: Shared, scan_soon: Arc<Notify>) {
     loop {
         let interval = lock(&engine).scan_interval;
+        // A notification may come before the node's call has opened its socket, so wait a moment.
         if timeout(interval, scan_soon.notified()).await.is_ok() {
             sleep(SCAN_INTERVAL_MIN).await;
         }
@@ -303,6 +319,8 @@ async fn keep_scanning(engine: Shared, scan_soon: Arc<Notify>) {
     }
 }
 
+/// Accepts connections until `update_entrance` shuts the entrance down, which makes `accept` fail
+/// with `InvalidInput`. The task owns the entrance's gate, and so keeps it alive.
 async fn accept(engine: Shared, route: Route, entrance: TcpListener, _gate: Arc<Gate>) {
     loop {
         let result = match entrance.accept().await {

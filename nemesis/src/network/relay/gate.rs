@@ -20,6 +20,7 @@ use crate::{network::switch::Matrix, node::Edge, sync::lock, sys};
 /// The idle time after which a healed connection checks whether its peer has given up meanwhile.
 const KEEPALIVE: Duration = Duration::from_secs(1);
 
+/// Switches the dropping on and off for one socket. The gate is *closed* while it drops packets.
 pub(super) struct Gate {
     /// A second descriptor of the socket.
     pub(super) socket: OwnedFd,
@@ -44,6 +45,8 @@ impl Gate {
 
     /// Counts the packets that were dropped since the last call, and closes or opens the gate.
     pub(super) fn apply(&self, matrix: &Matrix) -> io::Result<()> {
+        // `cuts` has a drop counter for each partition of an edge. The first blocked edge gets the
+        // counts.
         let mut cuts = self.edges.iter().map(|edge| &matrix.on(*edge).cuts[..]);
         let blocking = cuts.find(|counters| !counters.is_empty());
         self.close_for(blocking.unwrap_or_default())
@@ -55,6 +58,7 @@ impl Gate {
         let (counters, counted) = &mut *lock(&self.counters);
         let was_closed = !counters.is_empty();
         let is_closed = !cuts.is_empty();
+        // Credit the new drops to the partitions that were active since the last call.
         if was_closed || is_closed {
             let total = sys::dropped_packets(socket);
             for counter in std::mem::replace(counters, cuts.to_vec()) {
@@ -73,7 +77,8 @@ impl Gate {
 
 impl Drop for Gate {
     fn drop(&mut self) {
-        // Only the count matters now.
+        // Add the last drops to the partitions' counters. A failure to open the gate is harmless,
+        // because the socket is no longer used.
         let _ = self.close_for(&[]);
     }
 }

@@ -1,7 +1,8 @@
 //! Decides whether a node has already taken a port.
 //!
-//! A wildcard address and the addresses that it includes become different loopback addresses, so
-//! the kernel does not see that they conflict.
+//! Normally, a socket on 0.0.0.0 conflicts with one on the same port of 127.0.0.1. The relay
+//! rewrites these two to different loopback addresses, so the kernel no longer sees the conflict.
+//! This module applies the kernel's rules to the addresses that the node asked for.
 
 use std::{
     collections::BTreeMap,
@@ -16,7 +17,8 @@ use crate::{
     sys::{CallRule, Syscall},
 };
 
-/// The number of sockets that are remembered. Nothing announces that one has been closed.
+/// The most sockets that are remembered. The relay does not see a socket being closed, so it drops
+/// the entry with the lowest inode, usually the oldest, when this limit is reached.
 pub(super) const SOCKETS_MAX: usize = 1 << 16;
 
 /// A socket option that lets two sockets have the same port.
@@ -59,6 +61,7 @@ pub(super) struct Binding {
     pub(super) real: Ipv4Addr,
 }
 
+/// The options that a node has set on a socket, and the address to which it has bound the socket.
 #[derive(Default)]
 struct Socket {
     reuses_address: bool,
@@ -78,7 +81,8 @@ impl Socket {
         }
     }
 
-    /// Returns true if `holder` would keep this socket from its port, unknown to the kernel.
+    /// Returns true if this socket cannot have its port while `holder` is open, and the kernel
+    /// would miss the conflict because their real addresses differ.
     fn may_conflict_with(&self, holder: &Self) -> bool {
         let (Some(wanted), Some(held)) = (self.binding, holder.binding) else {
             return false;
@@ -86,10 +90,13 @@ impl Socket {
         let shares_address =
             wanted.protocol == Protocol::Udp && self.reuses_address && holder.reuses_address;
         let is_shared = shares_address || (self.reuses_port && holder.reuses_port);
+        // If the holder asked for port 0, the kernel may have given it any port.
+        let may_have_same_port = [0, wanted.requested.port()].contains(&held.requested.port());
+        let addresses_overlap = self.includes(held) || holder.includes(wanted);
         (wanted.node, wanted.protocol) == (held.node, held.protocol)
-            && [0, wanted.requested.port()].contains(&held.requested.port())
+            && may_have_same_port
             && wanted.real != held.real
-            && (self.includes(held) || holder.includes(wanted))
+            && addresses_overlap
             && !is_shared
     }
 }
@@ -143,7 +150,8 @@ impl Ports {
             return false;
         };
         let may_conflict = |holder: &Socket| socket.may_conflict_with(holder);
-        // Reading a table takes milliseconds.
+        // Only the kernel's socket table shows whether a holder is still open. Reading it takes
+        // milliseconds, so skip that if no remembered socket could conflict.
         if !self.0.values().any(may_conflict) {
             return false;
         }

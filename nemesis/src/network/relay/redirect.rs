@@ -39,12 +39,15 @@ use crate::{
 #[derive(Clone)]
 pub(super) struct Redirector {
     pub(super) node: Endpoint,
+    /// The tag that the node's processes inherit, by which they can be found.
     pub(super) mark: Mark,
+    /// The run's range of loopback addresses.
     pub(super) block: Block,
     /// The addresses of the machine's interfaces.
     pub(super) machine: Arc<[IpAddr]>,
     /// The broadcast addresses of the subnets that a node can see.
     pub(super) broadcasts: Arc<[Ipv4Addr]>,
+    /// The relay's sockets and the installed faults.
     pub(super) engine: Shared,
     /// Returns the other handlers for the system calls of the node.
     pub(super) others: Arc<dyn Fn() -> Vec<Box<dyn Interceptor>> + Send + Sync>,
@@ -128,9 +131,11 @@ impl Interceptor for Redirector {
         if [libc::SYS_bind, libc::SYS_listen].contains(&call.number) {
             lock(&self.engine).expect_socket();
         }
-        // The lock keeps the caller's exit from being reported before its denial.
+        // The caller may exit as soon as it has the reply. Locking first ensures that code which
+        // sees that exit and then reads the denials finds this one.
         let engine = is_inaccessible.then(|| lock(&self.engine));
-        // The reply fails only if the caller has exited, which also makes it inaccessible.
+        // The reply fails only if the caller has exited. Its memory is then inaccessible for that
+        // reason alone, which is not a denial.
         let is_alive = sys::reply_to_syscall(seccomp_listener, call.id, reply);
         if is_alive && let Some(mut engine) = engine {
             engine.record_denial(self.node, InaccessibleProcess);
@@ -148,6 +153,7 @@ impl Redirector {
         }
 
         let memory = &call.memory()?;
+        // The calls that send yield the destination of each message, and the `MSG_*` flags.
         let (arguments, flags) = match call.number {
             libc::SYS_listen | libc::SYS_getsockname => return Ok(self.inspect(memory, call)),
             libc::SYS_sendto => (vec![Argument::read(memory, fifth, sixth)], fourth),
@@ -159,21 +165,11 @@ impl Redirector {
                 let arguments = headers.map(|header| Argument::of_message(memory, header));
                 (arguments.collect(), fourth)
             }
-            // `bind` or `connect`.
-            number => {
-                let argument = Argument::read(memory, second, third);
-                return match argument.and_then(|argument| Some((argument, socket_of(call)?))) {
-                    None => Ok(SyscallReply::Continue),
-                    Some((argument, socket)) if number == libc::SYS_bind => {
-                        self.bind(&argument, socket)
-                    }
-                    Some((argument, (Protocol::Tcp, inode))) => self.connect_tcp(&argument, inode),
-                    Some((argument, (Protocol::Udp, inode))) => self.connect_udp(&argument, inode),
-                };
-            }
+            _ => return self.bind_or_connect(memory, call),
         };
 
-        // TCP Fast Open would connect. This is the error of a kernel on which it is turned off.
+        // With TCP Fast Open, a send would open a connection that bypasses `connect_tcp`. Fail as a
+        // kernel does on which the feature is turned off.
         if flags & u64::from(libc::MSG_FASTOPEN.unsigned_abs()) != 0 {
             return Ok(SyscallReply::Errno(libc::EOPNOTSUPP));
         }
@@ -187,9 +183,25 @@ impl Redirector {
         Ok(SyscallReply::Continue)
     }
 
+    /// Handles `bind` and `connect`. The kernel executes a call unchanged if it has no IP address
+    /// or no socket.
+    fn bind_or_connect(&mut self, memory: &File, call: &Syscall) -> io::Result<SyscallReply> {
+        let [_, pointer, length, ..] = call.args;
+        let Some(argument) = Argument::read(memory, pointer, length) else {
+            return Ok(SyscallReply::Continue);
+        };
+        match socket_of(call) {
+            None => Ok(SyscallReply::Continue),
+            Some(socket) if call.number == libc::SYS_bind => self.bind(&argument, socket),
+            Some((Protocol::Tcp, inode)) => self.connect_tcp(&argument, inode),
+            Some((Protocol::Udp, inode)) => self.connect_udp(&argument, inode),
+        }
+    }
+
+    /// Handles `setsockopt`.
     fn set_option(&self, call: &Syscall) -> SyscallReply {
         let Some(option) = PortOption::of(call) else {
-            // The other intercepted options join a group.
+            // The other intercepted options join a multicast group.
             return self.deny(Multicast, libc::ENODEV);
         };
         lock(&self.engine).ports.set_option(option, call);
@@ -206,7 +218,8 @@ impl Redirector {
         SyscallReply::Errno(errno)
     }
 
-    /// Handles the calls that pass no address in.
+    /// Handles `listen` and `getsockname`, which have no address to rewrite. `getsockname` reports
+    /// the address that the node expects, instead of the rewritten one.
     fn inspect(&self, memory: &File, call: &Syscall) -> SyscallReply {
         let socket = socket_of(call);
         let known = socket.and_then(|(_, inode)| self.sockets.get(&inode));
@@ -230,6 +243,8 @@ impl Redirector {
         }
     }
 
+    /// Records the answer to `getsockname` for the socket `inode`, and evicts an entry if there are
+    /// too many.
     fn remember(&mut self, inode: u64, local: Option<SocketAddr>) {
         if self.sockets.len() >= SOCKETS_MAX {
             self.sockets.pop_first();
@@ -260,7 +275,7 @@ impl Redirector {
         if !lock(&self.engine).ports.bind(inode, binding) {
             return Ok(SyscallReply::Errno(libc::EADDRINUSE));
         }
-        // The kernel has yet to choose a port for 0.
+        // For port 0, the kernel has yet to choose the port, so it must answer `getsockname`.
         let has_port = argument.address.port() > 0;
         self.remember(inode, has_port.then_some(argument.address));
         argument.replace(ip)
@@ -289,7 +304,8 @@ impl Redirector {
                 is_admitted.then(|| block.entrance(self.node, to))
             }
         };
-        // The kernel would pass the connection to any program that listens on all addresses.
+        // Without an address, the connection must be refused here. The kernel would pass it to any
+        // unrelated program that listens on 0.0.0.0.
         let refusal = Ok(SyscallReply::Errno(libc::ECONNREFUSED));
         ip.map_or(refusal, |ip| argument.replace(ip))
     }
@@ -299,7 +315,7 @@ impl Redirector {
             .destination(self.node, argument.address.ip(), &self.machine)
     }
 
-    /// Returns the node's usual address, in the family of `peer`.
+    /// Returns the node's public address, in the address family of `peer`.
     fn own_address(&self, peer: SocketAddr) -> IpAddr {
         let own = self.block.public(self.node);
         match peer {
@@ -322,8 +338,9 @@ impl Redirector {
         );
     }
 
-    /// Connects a UDP socket. Programs do that to learn the address at which others can reach them,
-    /// so the socket shows the node's unless it leads to the loopback interface.
+    /// Connects a UDP socket. Programs do that, and then call `getsockname`, to learn the address
+    /// at which others can reach them. The answer is therefore the node's public address, unless
+    /// the program meant to connect to localhost.
     fn connect_udp(&mut self, argument: &Argument<'_>, inode: u64) -> io::Result<SyscallReply> {
         if is_group(argument.address.ip(), &self.broadcasts) {
             return Ok(self.deny(Multicast, libc::ENETUNREACH));
@@ -343,7 +360,8 @@ impl Redirector {
         Ok(reply)
     }
 
-    /// Redirects a datagram. Programs compare the addresses of their peers, so those stay the same.
+    /// Redirects a datagram. Programs compare the source of a reply with the address to which they
+    /// sent, so a datagram for a peer goes to its public address, from which the reply will come.
     fn send(&mut self, argument: &Argument<'_>, inode: u64) -> io::Result<SyscallReply> {
         if !self.sockets.contains_key(&inode) {
             // The source address of an unbound socket does not name its node.

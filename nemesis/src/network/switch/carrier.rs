@@ -1,4 +1,12 @@
 //! The switch's forwarding thread. It blocks only in epoll.
+//!
+//! The thread reads packets from *ports*, which are the devices of the clients (index 0) and of
+//! each node (index N). The [`Matrix`] lists the faults of each *edge*, a pair of ports `from` and
+//! `to`. A packet passes these stages in order:
+//!
+//! 1. Partitions (*cuts*) drop it.
+//! 2. *Taps*, which observe all packets, and *gates*, which queue an edge's messages, may hold it.
+//! 3. Each packet fault on the edge (a *link*) may lose, alter, duplicate or delay it.
 
 mod gated;
 
@@ -59,7 +67,8 @@ pub(super) struct Carrier {
     healed_seen: u64,
     /// The time at which the ports' drop counters were last read.
     polled_at: Instant,
-    /// The time at which the gates repeat the data that they still owe, if they may owe any.
+    /// The next time at which the gates retransmit TCP data that they have released but the
+    /// receiver has not acknowledged. It is `None` while no retransmission is scheduled.
     resend_at: Option<Instant>,
 }
 
@@ -196,6 +205,7 @@ impl Carrier {
         set.expect("a timerfd accepts any future expiration");
     }
 
+    /// Reads up to [`BATCH`] packets from the port `from`, and forwards them.
     fn carry_batch(&mut self, from: usize, buffer: &mut [u8]) {
         let shared = Arc::clone(&self.shared);
         let matrix = lock(&shared.matrix);
@@ -210,6 +220,8 @@ impl Carrier {
         }
     }
 
+    /// Forwards `packet` to the port of its destination address, or to all others if it is a
+    /// multicast or broadcast. A packet for an unknown address is dropped.
     fn carry_packet(&mut self, matrix: &Matrix, from: usize, packet: &[u8]) {
         let Some(destination) = packet::destination(packet) else {
             return;
@@ -224,26 +236,35 @@ impl Carrier {
         }
     }
 
+    /// Takes `packet` through the stages of one edge, which the module comment lists.
     fn carry_to(&mut self, matrix: &Matrix, from: usize, to: usize, packet: &[u8]) {
         if !self.passes(matrix, from, to) {
             return;
         }
+
+        let edge = Edge::new(endpoint(from), endpoint(to));
+        // The taps that want to know when this packet will be delivered.
         let mut tracking = Vec::new();
         let mut is_withheld = false;
         for tap in &matrix.taps {
-            let segment = packet::segment(Edge::new(endpoint(from), endpoint(to)), packet);
+            let segment = packet::segment(edge, packet);
             match segment.map(|segment| tap.inspect(&segment)) {
                 None | Some(TapVerdict::Forward) => {}
                 Some(TapVerdict::Track) => tracking.push(tap),
                 Some(TapVerdict::Withhold) => is_withheld = true,
             }
         }
-        let edge = Edge::new(endpoint(from), endpoint(to));
-        is_withheld = is_withheld || self.is_gated(matrix, edge, packet);
-        match (is_withheld, &matrix.edges[from][to].links[..]) {
-            (true, _) => {}
-            (false, []) => self.deliver(to, packet),
-            (false, _) => self.carry_shaped(matrix, from, to, packet),
+        if !is_withheld {
+            // A closed gate takes the packet here.
+            is_withheld = self.is_gated(matrix, edge, packet);
+        }
+
+        if !is_withheld {
+            if matrix.edges[from][to].links.is_empty() {
+                self.deliver(to, packet);
+            } else {
+                self.carry_shaped(matrix, from, to, packet);
+            }
         }
         for tap in tracking {
             tap.delivers_at(self.delayed.last_due(from, to).unwrap_or_else(Instant::now));
@@ -279,8 +300,8 @@ impl Carrier {
         }
     }
 
-    /// Passes `output` through each link of the edge in turn. Returns the forged resets for the
-    /// sender.
+    /// Passes the packets of `output` through each packet fault of the edge in turn, and delivers
+    /// or queues the result. Returns the TCP resets that the faults have forged for the sender.
     fn cross(
         &mut self,
         matrix: &Matrix,

@@ -10,8 +10,11 @@ use crate::shaping::{PPM_MAX, PacketEffect, Shaping};
 pub(super) struct PacketDisposition {
     pub(super) lost: bool,
     pub(super) duplicated: bool,
+    /// Whether the packet gets an extra delay, so that later packets overtake it.
     pub(super) held_back: bool,
+    /// Whether a bit is flipped, so that the receiver's checksum fails.
     pub(super) corrupted: bool,
+    /// Whether a bit is flipped and the checksum repaired, so that the application gets bad data.
     pub(super) altered: bool,
     pub(super) reset: bool,
     pub(super) refused: bool,

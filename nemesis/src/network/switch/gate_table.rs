@@ -1,4 +1,11 @@
-//! The state of the switch's gates. It does no I/O: the forwarding thread sends its outbox.
+//! The state of the switch's gates.
+//!
+//! A closed *gate* holds the messages on an *edge*, one direction between two endpoints, until they
+//! are released or discarded. A *message* is a datagram, or the data of one TCP write. The gate
+//! acknowledges held TCP data in the receiver's place, so that the sender does not time out, and
+//! must then retransmit that data itself. A [`HeldStream`] tracks this for one connection.
+//!
+//! This module does no I/O: the forwarding thread sends the packets in the outbox.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -16,7 +23,8 @@ const DATAGRAMS_MAX: usize = 10_000;
 pub(super) struct Outgoing {
     pub(super) edge: Edge,
     pub(super) bytes: Vec<u8>,
-    /// Whether it bypasses all faults. A connection that lost both data and its reset would hang.
+    /// Whether the packet bypasses all faults. This is set for the resets that follow discarded
+    /// data, because a connection that lost both its data and its reset would hang.
     pub(super) must_arrive: bool,
 }
 
@@ -24,11 +32,15 @@ pub(super) struct Outgoing {
 /// of [`Gates`](crate::network::gates::Gates).
 #[derive(Debug, Default)]
 pub(super) struct GateTable {
+    /// The edges that each fault has closed, by the fault's id.
     closed_by_fault: BTreeMap<u32, BTreeSet<Edge>>,
+    /// The held TCP data, by edge and by the connection's addresses and ports.
     streams: BTreeMap<(Edge, Ends), HeldStream>,
-    /// The packets other than TCP of each edge, with their order.
+    /// The held packets other than TCP of each edge, each with its arrival number.
     datagrams: BTreeMap<Edge, VecDeque<(u64, Vec<u8>)>>,
+    /// The number of messages that each edge has ever held.
     arrived: BTreeMap<Edge, usize>,
+    /// The arrival number, or *order*, of the latest packet. Messages are released in this order.
     last_order: u64,
     pub(super) outbox: Vec<Outgoing>,
 }
@@ -90,6 +102,7 @@ impl GateTable {
     pub(super) fn discard(&mut self, edge: Edge) -> usize {
         let count = self.waiting(edge);
         self.datagrams.remove(&edge);
+        // TCP cannot skip data, so each connection that loses some is reset at both ends.
         let losing = self.streams.extract_if(.., |(of, _), stream| {
             *of == edge && stream.oldest().is_some()
         });
@@ -154,7 +167,8 @@ impl GateTable {
         true
     }
 
-    /// Shows `header` to the stream on `edge` whose receiver sent it.
+    /// Processes `header` as an acknowledgment for the held stream on `edge`, if there is one. The
+    /// header comes from that stream's receiver, so it travels opposite to `edge`.
     fn update_opposite_stream(&mut self, edge: Edge, header: TcpHeader) {
         let key = (edge, header.ends.reversed());
         let Some(stream) = self.streams.get_mut(&key) else {
@@ -167,17 +181,20 @@ impl GateTable {
         }
         let is_first_answer = stream.note_receiver(header);
         if stream.is_empty() {
+            // The receiver has all data, so a reset that waited for that can now follow.
             let reset = stream.late_reset();
             self.streams.remove(&key);
             self.send(edge, reset);
         } else if is_first_answer && stream.oldest().is_some() {
+            // No earlier data is missing, so the gate can now acknowledge what it holds.
             let acknowledgment = stream.acknowledgment();
             self.send(edge.reversed(), acknowledgment);
         }
     }
 
-    /// Keeps the open direction of a connection flowing: sends its data with the acknowledgment of
-    /// the gate on the opposite one, if necessary. Returns true in that case.
+    /// Keeps the open direction of a connection flowing while a gate holds the opposite one. A
+    /// segment's acknowledgment number may lag so far behind the gate's that its receiver would
+    /// ignore the segment. If so, this sends a copy with the gate's number, and returns true.
     fn replaces_segment(&mut self, edge: Edge, header: TcpHeader, payload: &[u8]) -> bool {
         let opposite = self.streams.get(&(edge.reversed(), header.ends.reversed()));
         let Some(updated) = opposite.and_then(|stream| stream.updated(header)) else {
@@ -190,11 +207,14 @@ impl GateTable {
         true
     }
 
+    /// Adds a TCP segment to its held stream, if it has or needs one. Returns true if the segment
+    /// must not be forwarded.
     fn withholds_segment(&mut self, edge: Edge, header: TcpHeader, payload: &[u8]) -> bool {
         let key = (edge, header.ends);
         let is_closed = self.is_closed(edge);
 
-        // A stream that may lack earlier data has acknowledged nothing, so a reset can discard it.
+        // A SYN starts a new connection, so any old stream is obsolete. A reset normally waits for
+        // the held data, but not if the gate has yet to acknowledge any of it to the sender.
         let is_abandoned =
             header.has(RST) && self.streams.get(&key).is_some_and(HeldStream::may_have_gap);
         if header.has(SYN) || is_abandoned {
@@ -210,12 +230,14 @@ impl GateTable {
 
         let stream = self.streams.entry(key).or_insert(HeldStream::new(header));
         let ends_message = stream.push(header, payload, self.last_order);
+        // The stream has recorded the reset, which is sent once the receiver has all data.
         if header.has(RST) {
             return true;
         }
 
         let is_bare = payload.is_empty() && !header.has(FIN);
         let holds_data = stream.waiting_messages() > 0 || !payload.is_empty();
+        // A pure acknowledgment is forwarded. If it is a keep-alive probe, the gate answers it.
         if is_bare {
             if stream.is_keep_alive(header) {
                 let acknowledgment = stream.acknowledgment();
@@ -233,6 +255,8 @@ impl GateTable {
         // Hold the data, and acknowledge it in the receiver's place so that the sender does not
         // time out.
         let acknowledgment = stream.acknowledgment();
+        // The receiver still gets the segment's header, which acknowledges its own data. If the
+        // gate cannot acknowledge yet, a probe makes the receiver report what it has received.
         let mut onward = vec![stream.bare_header()];
         onward.extend(acknowledgment.is_none().then(|| stream.probe()));
         self.send(edge.reversed(), acknowledgment);

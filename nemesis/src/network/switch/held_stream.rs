@@ -1,4 +1,6 @@
-//! The data that a gate holds for one direction of a TCP connection.
+//! The data that a gate holds for one direction of a TCP connection. A gate queues messages in the
+//! switch until they are released, and a *message* is the data of one write, which ends with a
+//! segment that has the PSH flag. A *position* is a TCP sequence number.
 //!
 //! A sender that got no acknowledgments would slow down, merge its messages, and finally close the
 //! connection. The gate therefore acknowledges what it holds, as a proxy does. It then owes that
@@ -14,8 +16,9 @@ use std::collections::VecDeque;
 use super::packet::{ACK, FIN, RST, TcpHeader};
 use crate::network::tap::PSH;
 
-/// The most bytes of one stream. Linux ignores a segment whose acknowledgment is more than a window
-/// behind, and its first window has 64 KB. Beyond this limit, the sender keeps its data.
+/// The most bytes that one stream holds and acknowledges. The receiver's own acknowledgments lag
+/// behind the gate's by this amount, and Linux ignores a segment whose acknowledgment is more than
+/// a window (initially 64 KB) behind. Data beyond the limit stays with the sender.
 const BYTES_MAX: u32 = 48_000;
 /// The distance from the stream's position at which a sequence number is outside of any window.
 const OUT_OF_WINDOW: u32 = 1 << 30;
@@ -32,7 +35,7 @@ struct HeldSegment {
     end: u32,
     flags: u8,
     payload: Vec<u8>,
-    /// Its position among everything that the gates have held.
+    /// Its arrival number among all packets that the gates have held.
     order: u64,
 }
 
@@ -49,7 +52,9 @@ pub(super) struct HeldStream {
     sender: TcpHeader,
     /// The receiver's latest header, once that has shown that no earlier data is missing.
     receiver: Option<TcpHeader>,
+    /// The segments that have been sent to the receiver, and are kept for retransmission.
     released: VecDeque<HeldSegment>,
+    /// The segments that have not been released yet. They follow those in `released`.
     waiting: VecDeque<HeldSegment>,
     /// The sequence number that follows all data.
     end: u32,
@@ -70,6 +75,7 @@ impl HeldStream {
         }
     }
 
+    /// Returns the sequence number of the first byte that the stream keeps.
     fn start(&self) -> u32 {
         let first = self.released.front().or(self.waiting.front());
         first.map_or(self.end, |segment| segment.sequence)
@@ -99,7 +105,8 @@ impl HeldStream {
             return false;
         }
 
-        // Earlier data was lost. Nothing has been acknowledged, so the sender will repeat the rest.
+        // The sender is retransmitting data from before the stream's start, so start again there.
+        // The gate has acknowledged nothing yet, so the sender will also repeat the dropped data.
         if self.may_have_gap() && precedes(header.sequence, self.start()) {
             *self = Self::new(header);
         }
@@ -122,8 +129,9 @@ impl HeldStream {
         ends_message
     }
 
-    /// Takes a header from the receiver, and forgets the data that it acknowledges. Returns true if
-    /// the stream can be acknowledged from now on.
+    /// Takes a header from the receiver, and drops the data that it acknowledges. Returns true if
+    /// it is the first to show that the receiver has all data before the stream. From then on, the
+    /// gate may acknowledge the stream to the sender.
     pub(super) fn note_receiver(&mut self, header: TcpHeader) -> bool {
         if precedes(header.acknowledged, self.start()) {
             return false;
@@ -134,7 +142,8 @@ impl HeldStream {
         self.receiver.replace(header).is_none()
     }
 
-    /// Returns a packet for the sender that acknowledges all data, unless that could cover a gap.
+    /// Returns a packet for the sender that acknowledges all held data. Returns `None` while the
+    /// receiver may lack earlier data, because the packet would acknowledge that too.
     pub(super) fn acknowledgment(&self) -> Option<Vec<u8>> {
         let header = TcpHeader {
             sequence: self.sender.acknowledged,
@@ -145,14 +154,16 @@ impl HeldStream {
         Some(header.packet(&[]))
     }
 
-    /// Returns true if `header` is a keep-alive probe, which repeats an acknowledged position. The
-    /// receiver would ignore it, because that position is inside of its window.
+    /// Returns true if `header`, of a segment without data, is a keep-alive probe: its sequence
+    /// number is one that the gate has already acknowledged. The gate must answer the probe,
+    /// because the receiver has not reached that number and would ignore it.
     pub(super) fn is_keep_alive(&self, header: TcpHeader) -> bool {
         !self.may_have_gap() && precedes(header.sequence, self.end)
     }
 
-    /// Returns the receiver's `header` with the gate's acknowledgment, if the sender might ignore
-    /// the receiver's own for being more than a window behind. The window's scale is unknown.
+    /// Returns the receiver's `header` with the gate's acknowledgment number in place of its own.
+    /// Returns `None` if that is unnecessary, because its own is at most a window behind, so that
+    /// the sender accepts it. The window's scale factor is unknown, so 1 is assumed.
     pub(super) fn updated(&self, header: TcpHeader) -> Option<TcpHeader> {
         let position = header.acknowledged.wrapping_add(header.window.into());
         (!self.may_have_gap() && precedes(position, self.end)).then_some(TcpHeader {
@@ -171,12 +182,14 @@ impl HeldStream {
         self.for_receiver(self.released_end(), ACK, &[])
     }
 
+    /// Returns the sequence number that follows the released data.
     fn released_end(&self) -> u32 {
         self.waiting
             .front()
             .map_or(self.end, |segment| segment.sequence)
     }
 
+    /// Forges a packet from the sender to the receiver.
     fn for_receiver(&self, sequence: u32, flags: u8, payload: &[u8]) -> Vec<u8> {
         let header = TcpHeader {
             sequence,
@@ -190,7 +203,7 @@ impl HeldStream {
         self.for_receiver(segment.sequence, segment.flags | ACK, &segment.payload)
     }
 
-    /// Returns the order of the oldest segment that waits.
+    /// Returns the arrival number of the oldest segment that has not been released.
     pub(super) fn oldest(&self) -> Option<u64> {
         self.waiting.front().map(|segment| segment.order)
     }
@@ -227,7 +240,8 @@ impl HeldStream {
         self.is_reset.then(|| self.for_receiver(self.end, RST, &[]))
     }
 
-    /// Returns resets for the receiver, which accepts only the one with its exact position.
+    /// Returns two resets for the receiver. It accepts only a reset with exactly the next sequence
+    /// number that it expects, which depends on whether the released data has arrived.
     pub(super) fn receiver_resets(&self) -> [Vec<u8>; 2] {
         [self.start(), self.released_end()].map(|position| self.for_receiver(position, RST, &[]))
     }

@@ -67,8 +67,10 @@ impl LinkOutput {
     }
 }
 
+/// The state of one packet fault on one edge, which is one direction between two endpoints.
 #[derive(Debug)]
 pub(crate) struct ShapedLink {
+    /// The fault's effects, such as loss or delay, and their parameters.
     shaping: Shaping,
     rng: ChaCha8Rng,
     counts: PacketCounts,
@@ -149,8 +151,9 @@ impl ShapedLink {
         }
     }
 
-    /// Applies the fault to a datagram or a piece of a stream, which has no packet to alter.
-    /// Returns the times of its transmission and delivery, or `None` if it is dropped or reset.
+    /// Applies the fault to `payload` bytes of a datagram or a stream. This serves the relay
+    /// backend, which forwards data instead of packets. Returns the times of transmission and
+    /// delivery, or `None` if the datagram is dropped or the stream is reset.
     pub(crate) fn carry_data(
         &mut self,
         sent: Instant,
@@ -162,7 +165,7 @@ impl ShapedLink {
             self.count(PacketEffect::Reset);
             return None;
         }
-        // The rate limit counts the IP and UDP headers.
+        // The rate limit also counts 28 bytes of IP and UDP headers. Only datagrams may be dropped.
         let transmitted = self.transmitted(sent, payload + 28, !is_stream)?;
         let held_back = false;
         let due = self.due(sent, transmitted, disposition.delays[0], held_back);
@@ -219,6 +222,8 @@ impl ShapedLink {
         if let Some(reordered) = self.counts.effects.get_mut(&PacketEffect::Reorder) {
             // Packets that have already been delivered cannot be overtaken.
             self.in_flight = self.in_flight.split_off(&(sent, 0));
+            // Those that are due later than this one are overtaken. Removing them ensures that
+            // each is counted only once.
             *reordered += self.in_flight.split_off(&(due, u64::MAX)).len() as u64;
             self.in_flight.insert((due, self.counts.packets));
         }

@@ -1,4 +1,9 @@
-//! The faults of a network that forwards its own traffic: by id, and by directed edge.
+//! The installed faults of the switch and the relay, the two backends that forward in user space.
+//!
+//! The [`FaultTable`] stores the faults by id, and builds a [`Matrix`], which lists them by *edge*:
+//! one direction between two endpoints. A *cut* is a partition, and a *grudge* is its set of edges.
+//! A *shaping* is a packet fault, and a *link* is its state on one edge. A *tap* observes all
+//! packets, and may withhold them.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -57,6 +62,7 @@ pub(crate) struct FaultTable {
     pub(crate) shapings: BTreeMap<PacketFaultId, ShapedLinks>,
     pub(crate) taps: BTreeMap<u32, Arc<dyn Tap>>,
     last_id: u64,
+    /// The number of packet faults removed so far; see [`Matrix::healed`].
     healed: u64,
 }
 
@@ -98,7 +104,7 @@ impl FaultTable {
         Ok(PartitionId(self.last_id))
     }
 
-    /// Returns the counters, which may still grow until the matrix has been replaced.
+    /// Removes the partition `cut`. Its counters may still grow until the matrix has been replaced.
     pub(crate) fn heal(&mut self, cut: PartitionId) -> Result<CutCounters, NetworkError> {
         self.cuts.remove(&cut).ok_or(NetworkError::NoSuchCut(cut))
     }
@@ -159,9 +165,9 @@ impl Matrix {
         faults.unwrap_or(&NONE)
     }
 
-    /// Applies the taps and the packet faults of `edge` to a datagram, or to the piece of a stream
-    /// with this `number`. Returns two times: when the rate limits have let it through, and when it
-    /// arrives.
+    /// Applies the taps and the packet faults of `edge` to `payload` bytes that the relay has read.
+    /// `number` counts the reads of a TCP stream, and is `None` for a datagram. Returns two times:
+    /// when the rate limits have let the data through, and when it arrives.
     pub(crate) fn cross(
         &self,
         edge: Edge,
@@ -172,6 +178,7 @@ impl Matrix {
         let segment = Segment {
             edge,
             ports,
+            // Taps expect a TCP header, so each read poses as a segment that ends a message.
             tcp: number.map(|sequence| (sequence, 0, PSH)),
             payload,
             // The caller keeps the data of a withheld segment, so the taps need no copy.
@@ -184,6 +191,8 @@ impl Matrix {
         let passage = if verdicts.contains(&TapVerdict::Withhold) {
             Err(Stop::Withheld)
         } else {
+            // The data enters each link when it leaves the previous one. The first time adds up
+            // only the waits for rate limits, and the second also includes the delays.
             links.try_fold([now; 2], |[transmitted, due], link| {
                 let carried = lock(link).carry_data(due, payload, number.is_some());
                 let [departed, arrived] = carried.ok_or(Stop::Lost)?;
@@ -208,6 +217,7 @@ pub(crate) enum Stop {
     Lost,
 }
 
+/// Returns the indexes of an edge's sender and receiver: 0 for the clients, and N for node N.
 fn ports_of(Edge { from, to }: Edge) -> [usize; 2] {
     [endpoint_index(from).into(), endpoint_index(to).into()]
 }

@@ -7,32 +7,70 @@ use std::net::Ipv4Addr;
 
 use crate::{network::tap::Segment, node::Edge};
 
-/// Returns the destination address, if `packet` is an IPv4 packet.
-pub(super) fn destination(packet: &[u8]) -> Option<Ipv4Addr> {
-    let header = packet.first_chunk::<20>()?;
-    let address = *header.last_chunk::<4>()?;
-    (header[0] >> 4 == 4).then_some(address.into())
-}
+// The sizes of the headers in bytes, without options.
+const IP_HEADER_BYTES: usize = 20;
+const TCP_HEADER_BYTES: usize = 20;
+const UDP_HEADER_BYTES: usize = 8;
 
-/// Returns the offset of the IP payload, if `packet` is an unfragmented IPv4 packet.
-fn transport_at(packet: &[u8]) -> Option<usize> {
-    let version_and_length = *packet.first()?;
-    let at = usize::from(version_and_length & 0xf) * 4;
-    let fragment = u16::from_be_bytes([*packet.get(6)?, *packet.get(7)?]) & 0x3fff;
-    (version_and_length >> 4 == 4 && at >= 20 && at < packet.len() && fragment == 0).then_some(at)
-}
-
-/// The offset of the protocol number in the IP header.
+// Offsets in the IP header (RFC 791).
+const FRAGMENT_AT: usize = 6;
 const PROTOCOL_AT: usize = 9;
-// Offsets in the TCP header.
+const IP_CHECKSUM_AT: usize = 10;
+/// The source and the destination address, which end a header without options.
+const ADDRESSES_AT: usize = 12;
+
+/// The "more fragments" flag and the fragment offset. Both are zero in an unfragmented packet.
+const FRAGMENT_MASK: u16 = 0x3fff;
+
+// Offsets in the TCP and UDP headers. Both begin with the source and the destination port.
 const SEQUENCE_AT: usize = 4;
 const ACKNOWLEDGED_AT: usize = 8;
 const HEADER_LENGTH_AT: usize = 12;
 const FLAGS_AT: usize = 13;
 const WINDOW_AT: usize = 14;
+const TCP_CHECKSUM_AT: usize = 16;
+const UDP_CHECKSUM_AT: usize = 6;
 
+// IP protocol numbers.
 const TCP: u8 = 6;
 const UDP: u8 = 17;
+
+// TCP flags.
+pub(super) const FIN: u8 = 1;
+pub(super) const SYN: u8 = 2;
+pub(super) const RST: u8 = 4;
+pub(super) const ACK: u8 = 16;
+
+/// Returns true if the IP version, which is the upper half of a packet's first byte, is 4.
+fn is_ipv4(first_byte: u8) -> bool {
+    first_byte >> 4 == 4
+}
+
+/// Returns the size of an IP header. The lower half of its first byte counts 4-byte words.
+fn ip_header_bytes(first_byte: u8) -> usize {
+    usize::from(first_byte & 0xf) * 4
+}
+
+/// Returns the size of a TCP header. The upper half of its length byte counts 4-byte words.
+fn tcp_header_bytes(length_byte: u8) -> usize {
+    usize::from(length_byte >> 4) * 4
+}
+
+/// Returns the destination address, if `packet` is an IPv4 packet.
+pub(super) fn destination(packet: &[u8]) -> Option<Ipv4Addr> {
+    let header = packet.first_chunk::<IP_HEADER_BYTES>()?;
+    let address = *header.last_chunk::<4>()?;
+    is_ipv4(header[0]).then_some(address.into())
+}
+
+/// Returns the offset of the IP payload, if `packet` is an unfragmented IPv4 packet that has one.
+fn transport_at(packet: &[u8]) -> Option<usize> {
+    let header = packet.first_chunk::<IP_HEADER_BYTES>()?;
+    let at = ip_header_bytes(header[0]);
+    let has_payload = (IP_HEADER_BYTES..packet.len()).contains(&at);
+    let is_fragment = word(packet, FRAGMENT_AT) & FRAGMENT_MASK != 0;
+    (is_ipv4(header[0]) && has_payload && !is_fragment).then_some(at)
+}
 
 /// Flips one bit of the IP payload, so that the receiver's transport checksum fails. Returns false
 /// if there is no payload.
@@ -53,10 +91,11 @@ pub(super) fn alter(packet: &mut [u8], bit: u32) -> bool {
     let protocol = packet[PROTOCOL_AT];
     let segment = &mut packet[at..];
     let (payload_at, checksum_at) = match (protocol, segment.get(HEADER_LENGTH_AT)) {
-        (TCP, Some(offset)) => (usize::from(offset >> 4) * 4, 16),
-        (UDP, _) => (8, 6),
+        (TCP, Some(length_byte)) => (tcp_header_bytes(*length_byte), TCP_CHECKSUM_AT),
+        (UDP, _) => (UDP_HEADER_BYTES, UDP_CHECKSUM_AT),
         _ => return false,
     };
+    // The header must be long enough to contain the checksum, and a payload must follow it.
     if payload_at < checksum_at + 2 || payload_at >= segment.len() {
         return false;
     }
@@ -64,21 +103,23 @@ pub(super) fn alter(packet: &mut [u8], bit: u32) -> bool {
     let old_sum = word(segment, checksum_at);
     let flipped = payload_at + flip(&mut segment[payload_at..], bit);
 
-    // Checksum words are aligned to the start of the segment, and a final odd byte is padded with
-    // zero.
-    let word_at = flipped & !1;
-    let mask = 1_u16 << (bit % 8) << if flipped == word_at { 8 } else { 0 };
-    let new = word(segment, word_at);
+    // The checksum adds up the segment's big-endian 16-bit words. Updating it takes the old and
+    // the new value of the word that contains the flipped bit.
+    let word_at = flipped - flipped % 2;
+    let is_high_byte = flipped == word_at;
+    let bit_in_word = bit % 8 + if is_high_byte { 8 } else { 0 };
+    let new_word = word(segment, word_at);
+    let old_word = new_word ^ (1_u16 << bit_in_word);
 
     // In UDP, a checksum of 0 means "none", and a computed 0 is sent as 0xffff.
     if protocol == UDP && old_sum == 0 {
         return true;
     }
-    let new_sum = match (protocol, updated_sum(old_sum, new ^ mask, new)) {
+    let new_sum = match (protocol, updated_sum(old_sum, old_word, new_word)) {
         (UDP, 0) => u16::MAX,
         (_, sum) => sum,
     };
-    segment[checksum_at..checksum_at + 2].copy_from_slice(&new_sum.to_be_bytes());
+    set_word(segment, checksum_at, new_sum);
     true
 }
 
@@ -87,6 +128,7 @@ fn updated_sum(sum: u16, old: u16, new: u16) -> u16 {
     !folded(u32::from(!sum) + u32::from(!old) + u32::from(new))
 }
 
+/// Reduces `sum` to 16 bits by adding the carries back in, as one's complement addition requires.
 fn folded(mut sum: u32) -> u16 {
     while sum > 0xffff {
         sum = (sum & 0xffff) + (sum >> 16);
@@ -101,27 +143,30 @@ fn flip(bytes: &mut [u8], bit: u32) -> usize {
     byte
 }
 
+/// Reads a big-endian 16-bit number. A final odd byte is padded with zero, as checksums require.
 fn word(bytes: &[u8], at: usize) -> u16 {
     let low = bytes.get(at + 1).copied().unwrap_or(0);
     u16::from_be_bytes([bytes[at], low])
 }
 
+/// Reads a big-endian 32-bit number.
 fn long_word(bytes: &[u8], at: usize) -> u32 {
     u32::from(word(bytes, at)) << 16 | u32::from(word(bytes, at + 2))
 }
 
-/// Returns the TCP segment or UDP datagram in `packet`, which crosses `edge`.
+/// Summarizes the TCP segment or UDP datagram in `packet` for the observers of the switch's
+/// traffic. `edge` names the packet's sender and receiver.
 pub(super) fn segment(edge: Edge, packet: &[u8]) -> Option<Segment<'_>> {
     let segment = &packet[transport_at(packet)?..];
     let number = |at| long_word(segment, at);
     let (tcp, header) = match (packet[PROTOCOL_AT], segment.len()) {
-        (TCP, 20..) => {
-            let header = usize::from(segment[HEADER_LENGTH_AT] >> 4) * 4;
+        (TCP, TCP_HEADER_BYTES..) => {
+            let header = tcp_header_bytes(segment[HEADER_LENGTH_AT]);
             let sequence = number(SEQUENCE_AT);
             let acknowledged = number(ACKNOWLEDGED_AT);
             (Some((sequence, acknowledged, segment[FLAGS_AT])), header)
         }
-        (UDP, 8..) => (None, 8),
+        (UDP, UDP_HEADER_BYTES..) => (None, UDP_HEADER_BYTES),
         _ => return None,
     };
     Some(Segment {
@@ -148,17 +193,12 @@ pub(super) struct Resets {
     pub(super) onward: Vec<u8>,
 }
 
-pub(super) const FIN: u8 = 1;
-pub(super) const SYN: u8 = 2;
-pub(super) const RST: u8 = 4;
-pub(super) const ACK: u8 = 16;
-
 /// Forges resets that abort the connection of `packet` at both ends (RFC 9293, sections 3.5.2 and
 /// 3.5.3). Returns `None` if `packet` is not TCP or is itself a reset.
 pub(super) fn resets(packet: &[u8]) -> Option<Resets> {
     let at = transport_at(packet)?;
     let segment = &packet[at..];
-    if packet[PROTOCOL_AT] != TCP || segment.len() < 20 {
+    if packet[PROTOCOL_AT] != TCP || segment.len() < TCP_HEADER_BYTES {
         return None;
     }
     let flags = segment[FLAGS_AT];
@@ -167,14 +207,14 @@ pub(super) fn resets(packet: &[u8]) -> Option<Resets> {
     }
     let sequence = long_word(segment, SEQUENCE_AT);
     let acknowledged = long_word(segment, ACKNOWLEDGED_AT);
-    let offset = usize::from(segment[HEADER_LENGTH_AT] >> 4) * 4;
+    let offset = tcp_header_bytes(segment[HEADER_LENGTH_AT]);
     let payload = u32::try_from(segment.len().saturating_sub(offset)).expect("a packet is short");
+    // SYN and FIN each occupy one sequence number.
     let length = payload + u32::from(flags & SYN != 0) + u32::from(flags & FIN != 0);
-    // Both addresses, then both ports. The rotations swap source and destination.
-    let forward = [&packet[12..20], &segment[..4]].concat();
-    let mut reverse = forward.clone();
-    reverse[..8].rotate_left(4);
-    reverse[8..].rotate_left(2);
+
+    let ends = Ends::read(packet, segment);
+    let forward = ends.0;
+    let reverse = ends.reversed().0;
     let back = match flags & ACK {
         // If the segment has no ACK, the reset is valid only if it acknowledges the segment.
         0 => reset(&reverse, 0, sequence.wrapping_add(length), RST | ACK),
@@ -184,6 +224,7 @@ pub(super) fn resets(packet: &[u8]) -> Option<Resets> {
     Some(Resets { back, onward })
 }
 
+/// Builds a TCP packet without a payload. `ends` has the layout of [`Ends`].
 fn reset(ends: &[u8], sequence: u32, acknowledged: u32, flags: u8) -> Vec<u8> {
     let header = TcpHeader {
         ends: Ends(ends.try_into().expect("two addresses and two ports")),
@@ -200,6 +241,15 @@ fn reset(ends: &[u8], sequence: u32, acknowledged: u32, flags: u8) -> Vec<u8> {
 pub(super) struct Ends(pub(super) [u8; 12]);
 
 impl Ends {
+    /// Reads the addresses from an IP `packet`, and the ports from the TCP `segment` in it.
+    fn read(packet: &[u8], segment: &[u8]) -> Self {
+        let mut ends = [0; 12];
+        ends[..8].copy_from_slice(&packet[ADDRESSES_AT..IP_HEADER_BYTES]);
+        ends[8..].copy_from_slice(&segment[..4]);
+        Self(ends)
+    }
+
+    /// Returns the opposite direction, by swapping the 4-byte addresses and the 2-byte ports.
     pub(super) fn reversed(mut self) -> Self {
         self.0[..8].rotate_left(4);
         self.0[8..].rotate_left(2);
@@ -221,20 +271,17 @@ impl TcpHeader {
     /// Returns the header and the payload of `packet`, if it is a TCP segment.
     pub(super) fn of(packet: &[u8]) -> Option<(Self, &[u8])> {
         let segment = &packet[transport_at(packet)?..];
-        if packet[PROTOCOL_AT] != TCP || segment.len() < 20 {
+        if packet[PROTOCOL_AT] != TCP || segment.len() < TCP_HEADER_BYTES {
             return None;
         }
-        let mut ends = [0; 12];
-        ends[..8].copy_from_slice(&packet[12..20]);
-        ends[8..].copy_from_slice(&segment[..4]);
         let header = Self {
-            ends: Ends(ends),
+            ends: Ends::read(packet, segment),
             sequence: long_word(segment, SEQUENCE_AT),
             acknowledged: long_word(segment, ACKNOWLEDGED_AT),
             flags: segment[FLAGS_AT],
             window: word(segment, WINDOW_AT),
         };
-        let payload_at = usize::from(segment[HEADER_LENGTH_AT] >> 4) * 4;
+        let payload_at = tcp_header_bytes(segment[HEADER_LENGTH_AT]);
         Some((header, segment.get(payload_at..)?))
     }
 
@@ -245,24 +292,46 @@ impl TcpHeader {
 
     /// Builds a packet with this header, `payload`, and valid IP and TCP checksums.
     pub(super) fn packet(self, payload: &[u8]) -> Vec<u8> {
-        let length = u16::try_from(40 + payload.len()).expect("the payload is from a packet");
-        let [high, low] = length.to_be_bytes();
-        // Version and header length, total length, don't fragment, TTL 64, TCP.
-        let mut packet = vec![0x45, 0, high, low, 0, 0, 0x40, 0, 64, TCP, 0, 0];
+        const IPV4_WITHOUT_OPTIONS: u8 = 0x45;
+        const TCP_WITHOUT_OPTIONS: u8 = 0x50;
+        const DO_NOT_FRAGMENT: u8 = 0x40;
+        const TIME_TO_LIVE: u8 = 64;
+
+        let length = IP_HEADER_BYTES + TCP_HEADER_BYTES + payload.len();
+        let length = u16::try_from(length).expect("the payload is from a packet");
+        let [length_high, length_low] = length.to_be_bytes();
+
+        // The IP header's first three words. Its type of service, identification, fragment offset
+        // and checksum are zero.
+        let mut packet = vec![IPV4_WITHOUT_OPTIONS, 0, length_high, length_low];
+        packet.extend([0, 0, DO_NOT_FRAGMENT, 0]);
+        packet.extend([TIME_TO_LIVE, TCP, 0, 0]);
+        // The addresses end the IP header, and the ports begin the TCP header.
         packet.extend(self.ends.0);
         packet.extend(self.sequence.to_be_bytes());
         packet.extend(self.acknowledged.to_be_bytes());
-        packet.extend([0x50, self.flags]);
+        packet.extend([TCP_WITHOUT_OPTIONS, self.flags]);
         packet.extend(self.window.to_be_bytes());
+        // The TCP checksum and the urgent pointer.
         packet.extend([0; 4]);
         packet.extend_from_slice(payload);
-        let sum = checksum(&packet[..20], 0);
-        packet[10..12].copy_from_slice(&sum.to_be_bytes());
-        // The pseudo-header consists of both addresses, the protocol and the segment length.
-        let sum = checksum(&packet[12..], u32::from(TCP) + u32::from(length - 20));
-        packet[36..38].copy_from_slice(&sum.to_be_bytes());
+
+        let ip_sum = checksum(&packet[..IP_HEADER_BYTES], 0);
+        set_word(&mut packet, IP_CHECKSUM_AT, ip_sum);
+
+        // The TCP checksum also covers a pseudo-header: both addresses, which directly precede the
+        // segment, the protocol, and the segment's length.
+        let segment_length =
+            u32::try_from(TCP_HEADER_BYTES + payload.len()).expect("the payload is from a packet");
+        let tcp_sum = checksum(&packet[ADDRESSES_AT..], u32::from(TCP) + segment_length);
+        set_word(&mut packet, IP_HEADER_BYTES + TCP_CHECKSUM_AT, tcp_sum);
         packet
     }
+}
+
+/// Writes a big-endian 16-bit number.
+fn set_word(bytes: &mut [u8], at: usize, value: u16) {
+    bytes[at..at + 2].copy_from_slice(&value.to_be_bytes());
 }
 
 /// Returns the Internet checksum (RFC 1071) of `bytes`, with `start` as the initial sum.

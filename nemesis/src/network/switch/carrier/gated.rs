@@ -1,4 +1,7 @@
-//! The forwarding thread's work for the gates.
+//! The forwarding thread's work for the gates, which hold an edge's messages until their release.
+//!
+//! The gate table does no I/O. It puts the packets that it wants to send, such as released data and
+//! acknowledgments, into an outbox, which the functions here empty.
 
 use std::{
     sync::Arc,
@@ -19,7 +22,8 @@ use crate::{
 const RESEND_INTERVAL: Duration = Duration::from_millis(200);
 
 impl Carrier {
-    /// Returns true if a gate takes `packet`. Anything that was released earlier precedes it.
+    /// Offers `packet` to the gates, and returns true if one takes it. Also sends the outbox, so
+    /// that packets which were released earlier are not overtaken by `packet`.
     pub(super) fn is_gated(&mut self, matrix: &Matrix, edge: Edge, packet: &[u8]) -> bool {
         let mut gates = lock(&self.shared.gates);
         let is_withheld = gates.withholds(edge, packet);
@@ -33,11 +37,8 @@ impl Carrier {
     pub(super) fn serve_gates(&mut self) {
         let shared = Arc::clone(&self.shared);
         let mut gates = lock(&shared.gates);
-        if self
-            .resend_at
-            .take_if(|time| *time <= Instant::now())
-            .is_some()
-        {
+        if self.resend_at.is_some_and(|time| time <= Instant::now()) {
+            self.resend_at = None;
             gates.resend();
         }
         if gates.has_streams() {
@@ -51,6 +52,8 @@ impl Carrier {
         }
     }
 
+    /// Sends the packets of `outbox`. They are subject to the partitions and packet faults in
+    /// `matrix`, unless they are marked `must_arrive`.
     fn send_for_gates(&mut self, matrix: &Matrix, outbox: Vec<Outgoing>) {
         for packet in outbox {
             let from = usize::from(endpoint_index(packet.edge.from));
