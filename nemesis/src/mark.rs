@@ -37,7 +37,8 @@ impl Mark {
         Self(TAG | u64::from(std::process::id()) << 40 | time << 8 | NODE_BITS)
     }
 
-    /// Returns the mark whose [`Mark::number`] is `number`, if there can be one.
+    /// Returns the mark whose [`Mark::number`] is `number`. Returns `None` for an ordinary limit:
+    /// only a mark has bit 62 set and bit 63 clear.
     pub fn from_number(number: u64) -> Option<Self> {
         (number >> 62 == 1).then_some(Self(number))
     }
@@ -93,38 +94,56 @@ impl Mark {
         self.processes(None).next().is_some()
     }
 
-    /// Kills all processes of the run, and removes the System V shared memory that they created.
-    /// It also kills the descendants of the subreaper `parent`, in case one has lowered its limit.
+    /// Kills all processes of the run, and removes the System V shared memory that they created. It
+    /// also kills the descendants of `parent`, the process that adopts the run's orphans, because a
+    /// process can shed its mark by lowering the limit.
     ///
     /// # Errors
     ///
     /// Fails if a process cannot be killed or does not exit. The others are killed regardless.
     pub fn destroy(self, parent: Option<u32>) -> io::Result<()> {
-        let mut has_exited = BTreeMap::new();
-        let mut empty_scans = 0;
-        // One empty scan is not enough: a process can fork and exit during a scan.
-        while empty_scans < 2 {
-            let found = self.processes(parent);
-            // Skip the processes that have already survived a kill, or the scans would never end.
-            let found = found.filter(|(pid, _)| has_exited.get(pid) != Some(&false));
-            let found = Vec::from_iter(found.inspect(|(_, pidfd)| {
-                // A process that does not get the signal is reported as a survivor.
-                let _ = pidfd_send_signal(pidfd, Signal::KILL);
-            }));
-            empty_scans = if found.is_empty() { empty_scans + 1 } else { 0 };
-            for (pid, pidfd) in found {
-                has_exited.insert(pid, sys::await_exit([&pidfd], Some(EXIT_TIMEOUT)));
-            }
-        }
+        let has_exited = self.kill_all(parent);
+
         let segments = fs::read_to_string("/proc/sysvipc/shm").unwrap_or_default();
         let unused = segments.lines().filter_map(unused_segment);
         for (id, _) in unused.filter(|(_, creator)| has_exited.contains_key(creator)) {
             sys::remove_shared_memory(id);
         }
+
         match has_exited.into_iter().find(|&(_, exited)| !exited) {
             Some((pid, _)) => Err(io::Error::other(format!("process {pid} survived SIGKILL"))),
             None => Ok(()),
         }
+    }
+
+    /// Sends SIGKILL to the processes of the run and the children of `parent`, until scans of
+    /// `/proc` find no more. Returns the pid of each, and whether it has exited.
+    fn kill_all(self, parent: Option<u32>) -> BTreeMap<i32, bool> {
+        let mut has_exited = BTreeMap::new();
+        let mut empty_scans = 0;
+        // One empty scan is not enough: a process can fork and exit during a scan.
+        while empty_scans < 2 {
+            let mut killed = Vec::new();
+            for (pid, pidfd) in self.processes(parent) {
+                // Skip a process that has already survived a kill, or the scans would never end.
+                if has_exited.get(&pid) == Some(&false) {
+                    continue;
+                }
+                // A process that does not get the signal is reported as a survivor.
+                let _ = pidfd_send_signal(&pidfd, Signal::KILL);
+                killed.push((pid, pidfd));
+            }
+
+            empty_scans = if killed.is_empty() {
+                empty_scans + 1
+            } else {
+                0
+            };
+            for (pid, pidfd) in killed {
+                has_exited.insert(pid, sys::await_exit([&pidfd], Some(EXIT_TIMEOUT)));
+            }
+        }
+        has_exited
     }
 }
 

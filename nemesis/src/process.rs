@@ -90,7 +90,8 @@ pub enum State {
     Died(UnexpectedExit),
 }
 
-/// The fault backend for process faults.
+/// The operations with which process faults kill, pause, throttle and restart nodes. Most return a
+/// record of the measured effect, such as [`Killed`], as evidence that the fault happened.
 pub trait Lifecycle: Send + Sync {
     /// Starts `node` and returns its pid.
     ///
@@ -106,7 +107,8 @@ pub trait Lifecycle: Send + Sync {
     /// Fails if the node is not running or does not exit in time.
     fn kill(&self, node: Node) -> Result<Killed, ProcessError>;
 
-    /// Sends SIGSTOP to all processes of `node`, and waits until every thread is in state `T`.
+    /// Sends SIGSTOP to all processes of `node`, and waits until every thread is stopped, which
+    /// `/proc` shows as state `T`.
     ///
     /// # Errors
     ///
@@ -135,7 +137,8 @@ pub trait Lifecycle: Send + Sync {
     /// Fails if the node is not running or its sockets cannot be listed.
     fn listens(&self, node: Node) -> Result<bool, ProcessError>;
 
-    /// Throttles `node` so that it runs only `percent` percent of the time. Returns its pid.
+    /// Throttles `node` so that it runs only `percent` percent of the time, by stopping and
+    /// continuing its processes periodically. Returns its pid.
     ///
     /// # Errors
     ///
@@ -145,7 +148,8 @@ pub trait Lifecycle: Send + Sync {
     /// Returns the measured effect of [`Lifecycle::slow`] so far, if `node` is throttled.
     fn slowed(&self, node: Node) -> Option<Slowed>;
 
-    /// Reverts [`Lifecycle::slow`], and waits until no thread is in state `T` or the node exits.
+    /// Removes the throttle of [`Lifecycle::slow`], waits until no thread is stopped or the node
+    /// exits, and returns the throttle's measured effect.
     ///
     /// # Errors
     ///
@@ -153,6 +157,7 @@ pub trait Lifecycle: Send + Sync {
     fn hasten(&self, node: Node) -> Result<Slowed, ProcessError>;
 
     /// Limits the data memory of each process of `node` to its current size plus `headroom` bytes.
+    /// Returns a record of the limit and of the initial usage.
     ///
     /// # Errors
     ///
@@ -287,6 +292,7 @@ pub struct SpawnOptions {
 #[derive(Debug)]
 pub struct Processes {
     supervisors: BTreeMap<Node, Arc<Supervisor>>,
+    /// The nodes that get a new boot id and empty shared memory from [`Lifecycle::reboot`].
     machines: BTreeMap<Node, Machine>,
 }
 

@@ -1,10 +1,11 @@
 //! The process tree of one node: the process that was started (the root) and all its descendants.
 //!
 //! A node can be a wrapper script, a server with workers or a daemon, and faults must reach all of
-//! its processes. Membership is determined by ancestry or, for orphans, by the node's network
-//! namespace or mark. Neither depends on process groups, sessions or the environment, which a
-//! process can change. Commands that the harness runs in the namespace descend from the harness and
-//! lack the mark, and so are excluded.
+//! its processes. Membership is determined by ancestry. An orphan is recognized by the node's
+//! network namespace or, if there are no namespaces, by its [`Mark`], an inherited tag. Neither
+//! depends on process groups, sessions or the environment, which a process can change. Commands
+//! that the harness runs in the namespace descend from the harness and lack the mark, and so are
+//! excluded.
 //!
 //! A process is alive as long as any of its threads is. If only its main thread has exited, `/proc`
 //! shows it as a zombie although it is still running.
@@ -30,10 +31,10 @@ use rustix::{
 
 use crate::{mark::Mark, network::Namespace, sys::await_exit};
 
-/// The pid of the process that adopts orphans in a sandbox. Without one, the harness does.
+/// The pid of the process that adopts orphans in a sandbox. Without namespaces, the harness does.
 const INIT: i32 = 1;
 
-/// The processes of one incarnation of a node.
+/// The processes of one incarnation of a node, which lasts from one start until its exit.
 ///
 /// The root is reaped last, so its pid cannot be reused while any of them exists.
 #[derive(Debug, Clone)]
@@ -108,7 +109,8 @@ impl ProcessTree {
             }
         }
 
-        // A program that checks an old pid file would take a zombie for a running server.
+        // Reap the orphans that the harness has adopted and that have exited. Otherwise, a program
+        // that checks an old pid file would take the zombie for a running server.
         exited.retain(|pid| *pid != root && parents.get(pid) == Some(&harness));
         for orphan in exited.into_iter().filter_map(Pid::from_raw) {
             let _ = waitpid(Some(orphan), WaitOptions::NOHANG);
@@ -192,7 +194,7 @@ fn goes_to_children_first(signal: Signal) -> bool {
 /// A node's processes and their thread states, from one pass over `/proc`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct ProcessScan {
-    /// The state letter of each live thread, by pid and thread id.
+    /// The state letter of each live thread, by pid and thread id. `T` means stopped.
     processes: BTreeMap<i32, BTreeMap<i32, char>>,
     /// Whether the listing contained only the root. Any other process, even one that has since
     /// exited, could have forked after the listing.
@@ -304,6 +306,8 @@ fn descendants(
     parents: &BTreeMap<i32, i32>,
     is_inside: impl Fn(i32) -> bool,
 ) -> BTreeSet<i32> {
+    // Walks up from `pid` until an ancestor decides. A parent pid of 0 is outside the pid
+    // namespace.
     let is_member = |pid: &i32| {
         let mut ancestor = *pid;
         // Bound the walk, because the parents are not read atomically and may form a cycle.

@@ -1,8 +1,8 @@
 //! Finds the report of a panic, a failed assertion or a memory error in a log, and reduces it to
 //! one line that states what failed, and in which of the program's functions.
 //!
-//! Each format has a reader in a module of its own. A message must be the same whenever its bug
-//! strikes, apart from numbers, because findings are identified by it.
+//! Each format has a *reader*, or parser, in a module of its own. Failures are grouped by their
+//! message, so one bug must always produce the same message, apart from numbers.
 
 mod color;
 mod erlang;
@@ -29,7 +29,8 @@ use super::stack_trace::Line;
 
 /// The number of characters after which a quoted message is truncated.
 const MESSAGE_MAX: usize = 600;
-/// The further messages with which a server may shut down after a programming error.
+/// The number of additional log messages that may follow a programming error, such as a null
+/// pointer exception, that still counts as the cause. A server may log these while it shuts down.
 const SHUTDOWN_MESSAGES_MAX: usize = 20;
 
 /// A function that returns the report that a line starts or states, if it has that format.
@@ -104,8 +105,10 @@ pub struct LoggedFailure {
     pub is_unfinished: bool,
 }
 
-/// Returns the failure to whose report the line of `log` with this `index` belongs, if any. A line
-/// that a logged exception directly follows is located by that exception.
+/// Returns the failure to whose report the line of `log` with this `index` belongs, if any.
+///
+/// Servers often log an error line and then the exception behind it. For such a line, the message
+/// is the line itself, with the failing function of that exception.
 pub fn failure_at(log: &str, index: usize) -> Option<LoggedFailure> {
     let plain = without_colors(log);
     let log = Log::new(log, &plain, false);
@@ -141,6 +144,8 @@ pub(super) fn excerpt(log: &str, lines_max: usize) -> Vec<String> {
     excerpt
 }
 
+/// Returns the report that any reader finds at the line `at`. Blank lines and stack frames have
+/// none.
 fn read(log: &Log<'_>, at: usize) -> Option<Report> {
     log.lines.get(at).filter(|line| line.is_message())?;
     READERS.iter().find_map(|reader| reader(log, at))
@@ -150,22 +155,13 @@ fn read(log: &Log<'_>, at: usize) -> Option<Report> {
 fn find_crash(log: &Log<'_>) -> Option<Report> {
     let newest_first = (0..log.lines.len()).rev();
     let mut reports = newest_first.filter_map(|at| read(log, at));
-    let last = reports.find(|report| match report.fatality {
-        Fatality::Certain | Fatality::Abort => true,
-        Fatality::IfLast { from, messages_max } => {
-            let shutdown = if report.is_programming_error() {
-                SHUTDOWN_MESSAGES_MAX
-            } else {
-                0
-            };
-            !has_more(&log.lines[from..], messages_max + shutdown)
-        }
-        Fatality::Never => false,
-    })?;
+    let last = reports.find(|report| was_fatal(log, report))?;
     if last.fatality != Fatality::Abort {
         return Some(last);
     }
 
+    // A report of SIGABRT does not say why the program aborted. If a fatal report shortly precedes
+    // it, such as a failed assertion, merge the two.
     let is_reason = |report: &Report| {
         let between = log.lines.get(report.lines.end..last.lines.start);
         report.fatality == Fatality::Certain
@@ -179,6 +175,22 @@ fn find_crash(log: &Log<'_>) -> Option<Report> {
     Some(reason)
 }
 
+/// Returns true if the process that wrote `log` did not survive the failure in `report`.
+fn was_fatal(log: &Log<'_>, report: &Report) -> bool {
+    match report.fatality {
+        Fatality::Certain | Fatality::Abort => true,
+        Fatality::IfLast { from, messages_max } => {
+            let shutdown_messages = if report.is_programming_error() {
+                SHUTDOWN_MESSAGES_MAX
+            } else {
+                0
+            };
+            !has_more(&log.lines[from..], messages_max + shutdown_messages)
+        }
+        Fatality::Never => false,
+    }
+}
+
 /// Returns true if `lines` have more than `messages_max` log messages.
 fn has_more(lines: &[Line<'_>], messages_max: usize) -> bool {
     let counts = |line: &&Line<'_>| line.is_message() && !java::is_nested_exception(line.text);
@@ -187,15 +199,17 @@ fn has_more(lines: &[Line<'_>], messages_max: usize) -> bool {
 
 /// Returns the report that includes the line with this `index`.
 fn enclosing_report(log: &Log<'_>, index: usize) -> Option<Report> {
-    // Python states an exception after its traceback.
+    // A report is usually recognized at or before the line. Python, however, states an exception
+    // after its traceback, so the next message is tried first.
     let next_message = (index..log.lines.len()).find(|at| log.lines[*at].is_message());
     let candidates = next_message.into_iter().chain((0..index).rev());
     let mut reports = candidates.filter_map(|at| read(log, at));
     reports.find(|report| report.lines.contains(&index))
 }
 
+/// Formats `report` as one line: what failed, and in which function.
 fn message(report: &Report) -> String {
-    // Any allocation can be the one that exhausts the memory.
+    // Out-of-memory errors name no function, because any allocation can be the one that fails.
     let function = failing_function(&report.statement, &report.functions)
         .filter(|_| !is_out_of_memory(&report.statement));
     with_function(&truncate(report.statement.clone()), function)

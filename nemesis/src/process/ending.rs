@@ -1,7 +1,7 @@
-//! The way in which a process ended.
+//! Parses the exit status of a process from its text, such as `signal: 6 (SIGABRT)`.
 //!
-//! The released [`UnexpectedExit`], and the run directories that store it, have the exit status
-//! only as text. This is the one reader of that format.
+//! [`UnexpectedExit`] has the status only as text, and cannot change because it is public and is
+//! stored in run directories. No other code parses that text.
 
 use super::UnexpectedExit;
 

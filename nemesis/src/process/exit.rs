@@ -44,14 +44,14 @@ pub fn most_relevant_line<'a>(lines: impl Iterator<Item = &'a str>) -> Option<&'
         ERROR_KEYWORDS.iter().any(|word| line.contains(word))
     };
     let lines = stack_trace::classify(lines);
-    let mut messages = (lines.iter().rev())
+    let mut newest_first = (lines.iter().rev())
         .filter(|line| line.is_message() && !line.text.to_ascii_lowercase().contains("--help"))
         .map(|line| line.text);
-    let last = messages
-        .clone()
-        .next()
-        .or(lines.last().map(|line| line.text));
-    messages.find(is_error).or(last)
+    let last_message = newest_first.clone().next();
+    let last_error = newest_first.find(is_error);
+    // If the output has no message at all, any line is better than none.
+    let last_line = lines.last().map(|line| line.text);
+    last_error.or(last_message).or(last_line)
 }
 
 impl UnexpectedExit {

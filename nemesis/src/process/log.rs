@@ -54,8 +54,9 @@ pub(super) fn allocation_failure(path: &Path, from: u64) -> Option<String> {
     line.map(str::to_owned)
 }
 
-/// Returns the message that explains an exit. An allocation that a memory limit has refused comes
-/// first, because other threads keep logging their exceptions while the process dies.
+/// Chooses the message that explains an exit, between the last `crash` report and `refusal`, the
+/// last allocation failure under an injected memory limit. A message about memory is preferred,
+/// because other threads keep logging unrelated exceptions while the process dies.
 pub(super) fn cause(crash: Option<String>, refusal: Option<String>) -> Option<String> {
     match crash {
         Some(message) if crash_message::is_out_of_memory(&message) => Some(message),
@@ -77,6 +78,7 @@ fn read_past_traces(path: &Path, from: u64) -> String {
         text = read_end(path, from, window);
         let lines = stack_trace::classify(text.lines());
         let messages = lines.iter().filter(|line| line.is_message()).count();
+        // Stop if the whole log has been read, or if there are enough messages to fill a tail.
         if (text.len() as u64) < window || messages > TAIL_LINES_MAX {
             break;
         }

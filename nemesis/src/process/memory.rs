@@ -33,10 +33,13 @@ pub(super) struct MemoryLimits {
     /// A map from each limit that was applied, in bytes, to the original limit that lifting it
     /// restores. The key also identifies the processes that were given that limit or inherited it.
     originals: BTreeMap<u64, Rlimit>,
+    /// The limit that each executable got when it was first seen. Later processes get it too.
     programs: ProgramLimits,
 }
 
 impl Supervisor {
+    /// Limits each process of the node to its current usage plus `headroom` bytes. Returns the
+    /// record of the fault, in which the peak usage (`most`) starts at the initial usage (`had`).
     pub(super) fn limit_memory(&self, headroom: u64) -> Result<Starved, ProcessError> {
         let mut state = self.lock();
         let process = self.live_process("limit the memory of", &mut state)?;
@@ -78,6 +81,7 @@ impl Supervisor {
         let process = self.live_process("inspect", &mut state)?;
         let bytes = match &mut process.limits {
             None => total_data_bytes(&process.tree),
+            // Setting the limits again covers the processes that have started in the meantime.
             Some(limits) => limits
                 .set(&process.tree)
                 .and_then(|()| limits.effective_usage(&process.tree)),
@@ -99,6 +103,7 @@ impl Supervisor {
         log::allocation_failure(&self.command.log, limits.log_from)
     }
 
+    /// Lifts the limits that [`Self::limit_memory`] has set.
     pub(super) fn allow_memory(&self) -> Result<(), ProcessError> {
         let mut state = self.lock();
         lock(&self.program_limits).clear();
@@ -119,40 +124,13 @@ impl MemoryLimits {
     /// plus the headroom. Repeats until a scan finds no process to limit, because a process can
     /// start a child before it is limited.
     fn set(&mut self, tree: &ProcessTree) -> io::Result<()> {
+        // The largest limit that this call gives to a process of each executable.
         let mut programs = ProgramLimits::new();
         loop {
             let mut is_done = true;
             for (pid, thread) in tree.scan()?.processes() {
-                let known = (data_bytes(pid, thread), data_limit(pid), program(pid));
-                let (Ok(usage), Ok(present), Ok(program)) = known else {
-                    // The process has exited since the scan.
-                    continue;
-                };
-
-                let program_limit = self.programs.get(&program).copied();
-                // A limit set by this module, on the process or on one of its ancestors.
-                let applied = present
-                    .current
-                    .filter(|limit| self.originals.contains_key(limit));
-                let is_strict_enough = |limit: u64| program_limit.is_none_or(|max| limit <= max);
-                if applied.is_some_and(is_strict_enough) {
-                    continue;
-                }
-
-                is_done = false;
-                let original = applied.map_or(present, |limit| self.originals[&limit]);
-                let wanted = program_limit.unwrap_or(usage.saturating_add(self.headroom));
-                let current = Some(original.current.map_or(wanted, |limit| limit.min(wanted)));
-                let maximum = original.maximum;
-
-                let updated = set_data_limit(pid, Rlimit { current, maximum })?;
-                let unchanged = || io::Error::other("the memory limit did not take effect");
-                let limit = updated.current.filter(|limit| *limit <= wanted);
-                let limit = limit.ok_or_else(unchanged)?;
-
-                self.originals.insert(limit, original);
-                let largest = programs.entry(program).or_default();
-                *largest = limit.max(*largest);
+                let has_changed = self.limit_process(pid, thread, &mut programs)?;
+                is_done &= !has_changed;
             }
 
             if is_done {
@@ -162,6 +140,48 @@ impl MemoryLimits {
                 return Ok(());
             }
         }
+    }
+
+    /// Limits the process `pid`, of which `thread` is a live thread, and records the limit in
+    /// `programs`. Returns false if the process has exited or is already limited strictly enough.
+    fn limit_process(
+        &mut self,
+        pid: i32,
+        thread: i32,
+        programs: &mut ProgramLimits,
+    ) -> io::Result<bool> {
+        let known = (data_bytes(pid, thread), data_limit(pid), program(pid));
+        let (Ok(usage), Ok(present), Ok(program)) = known else {
+            // The process has exited since the scan.
+            return Ok(false);
+        };
+
+        let program_limit = self.programs.get(&program).copied();
+        // A limit set by this module, on the process or on one of its ancestors.
+        let applied = present
+            .current
+            .filter(|limit| self.originals.contains_key(limit));
+        let is_strict_enough = |limit: u64| program_limit.is_none_or(|max| limit <= max);
+        if applied.is_some_and(is_strict_enough) {
+            return Ok(false);
+        }
+
+        // If the present limit is this module's, the original is the one that it replaced.
+        // The new limit never exceeds the original.
+        let original = applied.map_or(present, |limit| self.originals[&limit]);
+        let wanted = program_limit.unwrap_or(usage.saturating_add(self.headroom));
+        let current = Some(original.current.map_or(wanted, |limit| limit.min(wanted)));
+        let maximum = original.maximum;
+
+        let updated = set_data_limit(pid, Rlimit { current, maximum })?;
+        let unchanged = || io::Error::other("the memory limit did not take effect");
+        let limit = updated.current.filter(|limit| *limit <= wanted);
+        let limit = limit.ok_or_else(unchanged)?;
+
+        self.originals.insert(limit, original);
+        let largest = programs.entry(program).or_default();
+        *largest = limit.max(*largest);
+        Ok(true)
     }
 
     /// Restores the original limits, repeating until a scan finds no limited process.

@@ -17,7 +17,8 @@ use crate::{
     sync::micros,
 };
 
-/// The interval for polling thread states. The kernel cannot wait for them with a timeout.
+/// The interval for polling thread states. No system call waits, with a timeout, for them to
+/// change.
 const POLL_INTERVAL: Duration = Duration::from_micros(200);
 
 /// The treatment of a throttled node by a request to pause it.

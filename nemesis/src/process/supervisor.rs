@@ -5,8 +5,9 @@
 //!                     └──unexpected exit──▶ Died ──start──▶ Live …
 //! ```
 //!
-//! A node is a process tree (`process_tree.rs`). It is live while its root runs, or while a daemon
-//! runs that the root left behind when it exited successfully (`watch.rs`). Only the watcher thread
+//! A node is a process tree (`process_tree.rs`), whose *root* is the process that was started. Each
+//! start begins a new *incarnation*. The node is live while its root runs, or while a daemon runs
+//! that the root left behind when it exited successfully (`watch.rs`). Only the watcher thread
 //! reaps the root, after all other processes have exited, and under the state lock. Therefore,
 //! while another thread holds the lock and sees `Live`, the pid and the process group cannot be
 //! reused.
@@ -43,6 +44,7 @@ pub(super) const SIGNAL_DEADLINE: Duration = Duration::from_secs(5);
 /// The timeout for a node's processes to stop before they are killed regardless.
 const FREEZE_TIMEOUT: Duration = Duration::from_millis(250);
 
+/// Controls the processes of one node. Sibling modules add pausing, throttling and memory limits.
 pub(super) struct Supervisor {
     pub(super) node: Node,
     pub(super) command: NodeCommand,
@@ -64,6 +66,7 @@ pub(super) struct Supervisor {
 pub(super) enum ProcessState {
     Absent,
     Live(LiveProcess),
+    /// The node exited on request, with this root pid and status.
     Ended(u32, ExitStatus),
     Died(UnexpectedExit),
 }
@@ -95,8 +98,9 @@ pub(super) struct LiveProcess {
     pub(super) log_from: u64,
     /// The byte offset in the log at which it was asked to stop, if it was.
     pub(super) log_at_stop: Option<u64>,
-    /// Whether a request found other processes after the root's exit, or killed some. If the root
-    /// exited successfully, they were a daemon, which the watcher thread may not have seen.
+    /// Whether processes other than the root were seen after the root's exit, or during a kill. If
+    /// the root exited successfully, they show that the node ran as a daemon. The watcher thread
+    /// needs this flag, because they may be gone before it can see them itself.
     pub(super) had_others: bool,
 }
 
@@ -299,7 +303,8 @@ impl Supervisor {
         }
     }
 
-    /// Returns the live process. The lock held in `state` prevents its pid from being reused.
+    /// Returns the live process, or an error that says why the operation `verb` is impossible. The
+    /// lock held in `state` prevents the pid from being reused.
     pub(super) fn live_process<'a>(
         &self,
         verb: &'static str,
@@ -308,6 +313,8 @@ impl Supervisor {
         let is = match &mut **state {
             ProcessState::Live(process) => {
                 let tree = &process.tree;
+                // If the root has exited, record whether it left a daemon behind, before the
+                // caller's operation can end that daemon.
                 if !process.had_others && tree.await_root_exit(Some(Duration::ZERO)) {
                     process.had_others = tree.scan().is_ok_and(|scan| !scan.is_empty());
                 }
@@ -326,6 +333,7 @@ impl Supervisor {
         lock(&self.state)
     }
 
+    /// Returns the error "cannot `verb` the node: it `is`", where `is` describes the node's state.
     pub(super) fn wrong_state(&self, verb: &'static str, is: impl Into<String>) -> ProcessError {
         ProcessError::State {
             verb,
@@ -348,6 +356,7 @@ impl Supervisor {
         }
     }
 
+    /// Returns the error for a failure of the system call `call`.
     pub(super) fn call(&self, call: &'static str, source: impl Into<io::Error>) -> ProcessError {
         ProcessError::Call {
             node: self.node,

@@ -28,12 +28,14 @@ struct Termination {
 }
 
 impl Supervisor {
+    /// Terminates the node and returns its exit status. Fails if the node crashed instead.
     pub(super) fn stop(&self, deadline: Duration) -> Result<ExitStatus, ProcessError> {
         let termination = self.request_exit(deadline)?;
         let status = termination.status;
         status.ok_or_else(|| self.wrong_state("stop", "exited unexpectedly instead"))
     }
 
+    /// Terminates the node as a fault, and returns a record of how it exited, even if it crashed.
     pub(super) fn terminate(&self, deadline: Duration) -> Result<Stopped, ProcessError> {
         let sent = Instant::now();
         let termination = self.request_exit(deadline)?;
@@ -47,12 +49,13 @@ impl Supervisor {
             (ProcessState::Died(exit), None) => exit.status.clone(),
             _ => "unknown".to_owned(),
         };
+        let is_graceful =
+            !termination.forced && termination.status.is_some_and(|status| !killed(status));
         Ok(Stopped {
             node: self.node,
             pid: termination.pid,
             status,
-            in_order: !termination.forced
-                && termination.status.is_some_and(|status| !killed(status)),
+            in_order: is_graceful,
             gone_after_us: micros(gone_after),
             successor: None,
         })

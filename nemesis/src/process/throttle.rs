@@ -39,13 +39,17 @@ pub(super) struct Throttle {
 
 #[derive(Clone, Copy, Default)]
 struct ThrottleStats {
+    /// The number of times that all threads of the node were seen to be stopped.
     stops: u64,
+    /// The total duration of those stops.
     stopped: Duration,
     /// The node's CPU time at the last scan.
     cpu: Duration,
 }
 
 impl Supervisor {
+    /// Starts a thread that lets the node run for only `percent` percent of the time. Returns the
+    /// node's pid.
     pub(super) fn slow(self: &Arc<Self>, percent: u8) -> Result<u32, ProcessError> {
         let mut throttle = lock(&self.throttle);
         let mut state = self.lock();
@@ -91,6 +95,7 @@ impl Supervisor {
         Some(self.measure(lock(&self.throttle).as_ref()?))
     }
 
+    /// Stops the throttling thread, resumes the node, and returns the throttle's measured effect.
     pub(super) fn unthrottle(&self) -> Result<Slowed, ProcessError> {
         let Some(throttle) = lock(&self.throttle).take() else {
             return Err(self.wrong_state("unthrottle", "is not throttled"));
@@ -135,6 +140,8 @@ impl Supervisor {
         }
     }
 
+    /// Lets the node run for `percent` percent of each [`PERIOD`] and stops it for the rest, until
+    /// `stop` is requested or the node exits.
     fn run_duty_cycle(
         &self,
         tree: &ProcessTree,
@@ -144,6 +151,7 @@ impl Supervisor {
     ) {
         let running_time = PERIOD * percent.into() / 100;
         while !stop.wait_for(running_time) && self.lock().is_live(tree) {
+            // A paused node is already stopped, and must not get SIGCONT.
             if self.lock().is_paused() {
                 continue;
             }

@@ -1,4 +1,4 @@
-//! Detects a node's exit, reports it and reaps the root process.
+//! Detects a node's exit, reports it and reaps the *root*, the process that was started for it.
 //!
 //! ```text
 //!  the root exits
@@ -50,14 +50,7 @@ impl Supervisor {
 
     /// Waits until all processes of the node have exited, reaps the root and records the outcome.
     pub(super) fn watch(&self, tree: &ProcessTree) {
-        // Without a pid namespace, only a scan reaps the node's orphans.
-        let interval = self.namespace.mark().map(|_| REAP_INTERVAL);
-        while !tree.await_root_exit(interval) {
-            let peek = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
-            if matches!(waitid(WaitId::All, peek), Ok(Some(_))) {
-                drop(tree.scan());
-            }
-        }
+        self.await_root(tree);
 
         let root_status = status(tree, WaitIdOptions::NOWAIT);
         let saw_daemon = self.await_descendants(tree, root_status);
@@ -65,7 +58,8 @@ impl Supervisor {
         let mut state = self.lock();
         // Leftover descendants would hold ports that the restarted node needs.
         self.kill_descendants(tree);
-        // Connections must be refused by the time that the exit is reported.
+        // Without namespaces, a relay listens in the node's place. Have it close those ports now,
+        // so that connections are refused by the time that the exit is reported.
         self.namespace.refresh();
 
         let ProcessState::Live(LiveProcess {
@@ -90,8 +84,10 @@ impl Supervisor {
             ended.to_string()
         };
 
+        // A daemon's root exited before any request, so its status says nothing about the request.
         let was_requested =
             is_as_requested(*exit_request, ended) || (daemonized && exit_request.is_some());
+        // The last allocation failure under an injected memory limit, which may explain the exit.
         let refusal = limits
             .as_ref()
             .and_then(|limits| self.allocation_failure(limits));
@@ -118,6 +114,20 @@ impl Supervisor {
         self.changed.notify_all();
     }
 
+    /// Waits until the root process has exited, and reaps the node's orphans in the meantime.
+    fn await_root(&self, tree: &ProcessTree) {
+        // A node with a mark runs without namespaces, so no init reaps its orphans. They become
+        // children of this process, and scanning the tree reaps those that have exited.
+        let interval = self.namespace.mark().map(|_| REAP_INTERVAL);
+        while !tree.await_root_exit(interval) {
+            let peek = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
+            let has_exited_child = matches!(waitid(WaitId::All, peek), Ok(Some(_)));
+            if has_exited_child {
+                drop(tree.scan());
+            }
+        }
+    }
+
     /// Waits for the processes that outlive the root, for as long as they are allowed to run.
     /// Returns true if the root exited successfully and left processes behind.
     fn await_descendants(&self, tree: &ProcessTree, root_status: ExitStatus) -> bool {
@@ -130,7 +140,8 @@ impl Supervisor {
                 ProcessState::Live(process) => process.exit_request,
                 _ => None,
             };
-            // The caller kills the remaining processes.
+            // The root has failed, so the caller kills the remaining processes. Only a graceful
+            // termination gives them time to exit.
             if !root_status.success() && exit_request != Some(ExitRequest::Terminate) {
                 return false;
             }
@@ -154,6 +165,7 @@ impl Supervisor {
             if scan.is_finished() || empty_scans == 2 || !may_continue {
                 return daemonized;
             }
+            // Poll quickly until a daemon is listening. After that, only an exit matters.
             scan.await_any_exit(if has_listened {
                 SIGNAL_DEADLINE
             } else {
@@ -190,6 +202,7 @@ fn status(tree: &ProcessTree, options: WaitIdOptions) -> ExitStatus {
     // Encode the status as wait(2) does.
     ExitStatus::from_raw(match ended.ok().flatten() {
         Some(status) => match status.terminating_signal() {
+            // 0x80 is the flag for a core dump.
             Some(signal) => signal | if status.dumped() { 0x80 } else { 0 },
             None => status.exit_status().unwrap_or(0) << 8,
         },

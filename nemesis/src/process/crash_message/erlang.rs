@@ -7,9 +7,10 @@ const EXCEPTIONS: [&str; 3] = ["exception error: ", "exception exit: ", "excepti
 /// The ends of the lines that precede a reason with its stack, as a term.
 const TERM_HEADINGS: [&str; 2] = [" with exit value:", "** Reason for termination =="];
 const FAILED_BOOT: &str = "init terminating in do_boot";
-/// The line with which the runtime stops after an application. It does not say what failed.
+/// The line that the runtime prints when it stops because an application has failed. It does not
+/// say what failed, but shows that an earlier report was fatal.
 const KERNEL_EXIT: &str = "Kernel pid terminated";
-/// The number of lines at the end of a log among which that line is.
+/// The number of lines at the end of a log that are searched for [`KERNEL_EXIT`].
 const CLOSING_LINES: usize = 8;
 /// The number of lines of a report that are searched for its stack.
 const LINES_MAX: usize = 60;
@@ -27,19 +28,21 @@ pub(super) fn read(log: &Log<'_>, at: usize) -> Option<Report> {
 
     let exception = EXCEPTIONS.iter().find_map(|start| line.find(start));
     let is_boot = line.starts_with(FAILED_BOOT);
-    let (first, rest) = if let Some(start) = exception {
-        (&line[start..], following)
+    let reason_line = if let Some(start) = exception {
+        &line[start..]
     } else if is_boot {
-        (line, following)
+        line
     } else if TERM_HEADINGS.iter().any(|end| line.ends_with(end)) {
-        (log.text(at + 1).trim_start_matches(['*', ' ']), following)
+        log.text(at + 1).trim_start_matches(['*', ' '])
     } else {
         return None;
     };
 
-    // The reason may be a term that includes the stack of the process that failed first.
-    let text = String::from_iter([first].into_iter().chain(rest.clone().map(str::trim)));
-    let calls = rest.filter_map(call_in_line);
+    // A stack is printed either as an Erlang term, which can span lines, or with one call per line.
+    // A term comes first, because it may have the stack of the process that failed originally.
+    let continuation = following.clone().map(str::trim);
+    let text = String::from_iter([reason_line].into_iter().chain(continuation));
+    let calls = following.filter_map(call_in_line);
     let stack = Vec::from_iter(calls_in_term(&text).chain(calls));
     if stack.is_empty() && !is_boot {
         return None;
@@ -47,11 +50,14 @@ pub(super) fn read(log: &Log<'_>, at: usize) -> Option<Report> {
 
     let is_own = |(module, _): &&(&str, &str)| !LIBRARY_MODULES.split(' ').any(|it| it == *module);
     let functions = (stack.iter().filter(is_own)).map(|(module, name)| format!("{module}:{name}"));
-    let reason = first.split(",[{").next()?.trim_end_matches(',');
+    // `,[{` starts the stack within a term, which is not part of the reason.
+    let reason = reason_line.split(",[{").next()?.trim_end_matches(',');
     let statement = format!("{}: {reason}", label::ERLANG);
     let end = log.position(at + 1, |line| !line.starts_with([' ', '*', '{']));
     let mut report = Report::fatal(statement, functions.collect(), at..end);
 
+    // A supervisor usually restarts the failed process. Unless the whole runtime has stopped, the
+    // report therefore explains an exit only if few messages follow it.
     let mut closing = log.texts(log.lines.len().saturating_sub(CLOSING_LINES));
     if !is_boot && !closing.any(|line| line.starts_with(KERNEL_EXIT)) {
         report.fatality = Fatality::of_exception(end);
@@ -71,6 +77,8 @@ fn call_in_line(line: &str) -> Option<(&str, &str)> {
 /// A frame has the arguments in place of their number if no clause matched them.
 fn calls_in_term(term: &str) -> impl Iterator<Item = (&str, &str)> {
     let is_atom = |text: &str| text.starts_with(|c: char| c.is_ascii_lowercase() || c == '\'');
+    // Any tuple could resemble a frame, so accept only terms with source locations, which may be
+    // abbreviated to `[{_}`.
     let has_locations = term.contains("[{file,") || term.contains("[{_}");
     let tuples = term.split('{').filter(move |_| has_locations);
     tuples.filter_map(move |tuple| {

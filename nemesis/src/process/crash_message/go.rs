@@ -7,7 +7,8 @@ use super::{
 
 const STARTS: [&str; 3] = ["panic: ", "fatal error: ", "SIGSEGV: "];
 
-/// The top-level packages of the standard library. A module's name need not have a dot either.
+/// The top-level packages of the standard library. They must be listed, because a program's own
+/// module may also have a name without a dot.
 const STANDARD_PACKAGES: &str = "bufio bytes compress container context crypto database encoding \
     errors fmt hash internal io iter log maps math net os path reflect regexp runtime slices sort \
     strconv strings sync syscall time unicode";
@@ -28,7 +29,8 @@ pub(super) fn read(log: &Log<'_>, at: usize) -> Option<Report> {
     Some(Report::fatal(statement, first_goroutine(log, end), at..end))
 }
 
-/// Go indents the later panics of one crash with a tab, so they start no report.
+/// Returns true if `line` starts a report. Only leading spaces are skipped: Go indents the later
+/// panics of the same crash with a tab, and those must not start a report of their own.
 fn is_start(line: &str) -> bool {
     let line = line.trim_start_matches(' ');
     STARTS.iter().any(|start| line.starts_with(start))
@@ -41,6 +43,7 @@ fn first_goroutine(log: &Log<'_>, from: usize) -> Vec<String> {
     let trace = log.texts(from).take_while(|line| !is_start(line));
     let stack = trace.skip_while(|line| !is_heading(line) || line.starts_with("goroutine 0 "));
     let stack = stack.skip(1).take_while(|line| !line.is_empty());
+    // Each frame has two lines: the call, and then its source location after a tab.
     let calls = Vec::from_iter(stack.filter(|line| !line.starts_with('\t')));
 
     // The calls above a `panic` are deferred functions that panicked again.

@@ -11,8 +11,9 @@ const LIBRARY_PREFIXES: [&str; 7] = [
 ];
 const FATAL_ERROR: &str = "# A fatal error has been detected by the Java Runtime Environment";
 
-/// Returns the exception that starts at the line `at`, if one does. Its statement ends with the
-/// root cause, and its functions are those of the innermost cause that has any.
+/// Returns the exception that starts at the log line with index `at`, if one does. The report's
+/// one-line statement ends with the root cause (the last `Caused by:`), and its functions are those
+/// of the innermost cause that has any of the program's own.
 pub(super) fn read_exception(log: &Log<'_>, at: usize) -> Option<Report> {
     let line = log.text(at);
     let is_frame =
@@ -39,6 +40,8 @@ pub(super) fn read_exception(log: &Log<'_>, at: usize) -> Option<Report> {
 
     let mut report = Report::fatal(statement, functions.unwrap_or_default(), at..end);
     if !is_uncaught {
+        // The server may have logged and handled it, so it explains an exit only near the log's
+        // end.
         report.fatality = Fatality::of_exception(at + 1);
     }
     Some(report)
@@ -73,6 +76,7 @@ pub(super) fn read_fatal_error(log: &Log<'_>, at: usize) -> Option<Report> {
     let lines = log.texts(at).take(end - at).skip(1);
     let mut lines = lines.map(|line| line.trim_start_matches(['#', ' ']));
 
+    // The first text after the heading names the error. Its pid and thread id differ between runs.
     let error = lines.find(|line| !line.is_empty())?;
     let error = error.split(", pid=").next()?;
     let frame = lines.skip_while(|it| *it != "Problematic frame:").nth(1);
@@ -84,6 +88,7 @@ pub(super) fn read_fatal_error(log: &Log<'_>, at: usize) -> Option<Report> {
 
 /// Returns the function in `V  [libjvm.so+0x7f4]  Unsafe_PutInt+0x124` or `j  kv.Log.sync()V+3`.
 fn problematic_function(frame: &str) -> Option<String> {
+    // `J` and `j` mark compiled and interpreted Java code. Other frames are native code.
     if frame.starts_with(['J', 'j']) {
         let (before, _) = frame.split_once('(')?;
         return before.split(' ').next_back().map(str::to_owned);

@@ -1,7 +1,7 @@
 //! Chooses the function that locates a failure, and writes it into the failure's message.
 //!
-//! The released [`crate::process::UnexpectedExit`] has only one text for a crash, so the function
-//! is part of it: `panic: no entry [in main.apply]`. This is the one reader of that notation.
+//! The public type [`crate::process::UnexpectedExit`] has only one string for a crash, so the
+//! function is part of it: `panic: no entry [in main.apply]`. No other code parses that notation.
 
 const OPENING: &str = " [in ";
 
@@ -13,11 +13,13 @@ const OVERFLOWS: [&str; 4] = [
     "recursionerror",
 ];
 
-/// Returns the one of the program's `functions`, innermost first, in which `statement` failed.
+/// Returns the function in which the failure that `statement` describes occurred. `functions` are
+/// the program's own functions on the stack, innermost first.
 pub(super) fn failing_function<'a>(statement: &str, functions: &'a [String]) -> Option<&'a str> {
     let mut callers = functions.iter().filter(|name| !is_reporter(name));
 
-    // A stack ends at any point of a recursion, but the functions in the cycle stay the same.
+    // A stack can overflow at any point of a recursion, so the innermost function varies between
+    // runs. The alphabetically first of the repeated functions does not.
     let statement = statement.to_ascii_lowercase();
     let function = if OVERFLOWS.iter().any(|part| statement.contains(part)) {
         let is_repeated =

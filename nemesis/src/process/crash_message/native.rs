@@ -1,4 +1,7 @@
-//! Reads the reports of the C and C++ libraries, and of glog and Abseil.
+//! Parses the crash reports that the C and C++ libraries, glog and Abseil write to a log.
+//!
+//! Each `read_*` function tests whether the log line with index `at` starts a report in one format.
+//! A report's *statement* is its one-line description of the failure.
 
 use super::{
     report::{Fatality, Log, Report, label},
@@ -7,7 +10,7 @@ use super::{
 
 /// The starts of the messages with which the C library aborts a program.
 const LIBC_ERRORS: [&str; 2] = ["Assertion failed: ", "Fatal glibc error: "];
-/// The same for corrupted memory.
+/// The starts of the messages with which the C library aborts after detecting corrupted memory.
 pub(super) const CORRUPTIONS: [&str; 10] = [
     "free(): ",
     "malloc(): ",
@@ -21,6 +24,7 @@ pub(super) const CORRUPTIONS: [&str; 10] = [
     "*** stack smashing detected",
 ];
 
+/// The heading of the stack trace that glog prints after a fatal message.
 const CHECK_TRACE: &str = "*** Check failure stack trace";
 /// The number of lines of a fatal message that may precede [`CHECK_TRACE`].
 const MESSAGE_LINES_MAX: usize = 10;
@@ -50,7 +54,8 @@ pub(super) fn read_library_error(log: &Log<'_>, at: usize) -> Option<Report> {
 }
 
 /// Returns the failed check or the fatal message that starts at the line `at`, if one does. Go's
-/// ports of glog have the same prefix, but exit in an orderly way.
+/// ports of glog use the same line prefix for a deliberate exit, which is not a crash. A message
+/// therefore counts only if it reports a failed check, or if [`CHECK_TRACE`] follows it.
 pub(super) fn read_failed_check(log: &Log<'_>, at: usize) -> Option<Report> {
     let (place, message) = fatal_message(log.text(at))?;
     let mut following = log.texts(at + 1).take(MESSAGE_LINES_MAX);
@@ -59,7 +64,9 @@ pub(super) fn read_failed_check(log: &Log<'_>, at: usize) -> Option<Report> {
         return None;
     }
 
-    let (functions, end) = stack(log, at + 1 + heading.map_or(0, |offset| offset + 1));
+    // The frames follow the heading, or directly follow the message if there is no heading.
+    let first_frame = at + 1 + heading.map_or(0, |offset| offset + 1);
+    let (functions, end) = stack(log, first_frame);
     let statement = format!("{}: {place}: {}", label::GLOG, message.trim());
     Some(Report::fatal(statement, functions, at..end))
 }
@@ -72,7 +79,8 @@ fn fatal_message(line: &str) -> Option<(&str, &str)> {
     (dated.starts_with(|c: char| c.is_ascii_digit())).then_some((place, message))
 }
 
-/// Returns the report of the signal handler that starts at the line `at`, if one does.
+/// Returns the report of glog's or Abseil's signal handler at the line `at`, if there is one. That
+/// line has the form `*** SIGSEGV … received …`, and a preamble may precede it.
 pub(super) fn read_signal(log: &Log<'_>, at: usize) -> Option<Report> {
     let (signal, rest) = log.text(at).strip_prefix("*** ")?.split_once(' ')?;
     if !FAILURE_SIGNALS.contains(&signal) || !rest.contains("received ") {

@@ -9,11 +9,15 @@ pub(super) fn read_exception(log: &Log<'_>, at: usize) -> Option<Report> {
     let frames = Vec::from_iter(log.lines[..at].iter().rev().take_while(is_frame));
     let before = (at - frames.len()).checked_sub(1);
     let heading = before.map_or("", |index| log.text(index));
+    // "Most recent call first" heads a dump by `faulthandler`, which no exception follows.
     if frames.is_empty() || heading.ends_with("(most recent call first):") {
         return None;
     }
 
-    let (statement, end) = log.statement(at, if log.has_exited { usize::MAX } else { 0 });
+    // Python does not mark the further lines of a message. After an exit, all directly following
+    // messages are taken as such lines. In a running process, they may be unrelated.
+    let further_lines_max = if log.has_exited { usize::MAX } else { 0 };
+    let (statement, end) = log.statement(at, further_lines_max);
     let functions = frames.iter().filter_map(|line| function(line.text));
     let start = at - frames.len() - usize::from(heading.starts_with("Traceback "));
     Some(Report {
@@ -32,6 +36,7 @@ pub(super) fn read_fatal_error(log: &Log<'_>, at: usize) -> Option<Report> {
     let frames = log.texts(stack).take_while(|line| line.starts_with("  "));
     let functions = frames.filter_map(function).collect();
     let mut report = Report::fatal(line.to_owned(), functions, at..at + 1);
+    // This only reports SIGABRT. An earlier report may have the reason for it.
     if error == "Aborted" {
         report.fatality = Fatality::Abort;
     }

@@ -5,8 +5,9 @@ use super::{
     symbol::program_function,
 };
 
-/// A part of the line that states a failed assertion, a panic and a signal.
+/// Text that identifies the line with the failure: a failed assertion, a panic or a signal.
 const FAILURES: [&str; 3] = ["==> ", "Guru Meditation: ", " crashed by signal: "];
+/// The text of a crash by SIGABRT.
 const ABORT: &str = " crashed by signal: 6,";
 /// The functions that print a report, which older versions include in its stack.
 const REPORTERS: [&str; 3] = ["logStackTrace", "printCrashReport", "sigsegvHandler"];
@@ -20,11 +21,13 @@ pub(super) fn read(log: &Log<'_>, at: usize) -> Option<Report> {
     let closing = log.position(at, |line| line.contains(" BUG REPORT END"));
     let body = Vec::from_iter(log.texts(at).take(closing - at));
 
-    // The prefix of a line has the server's role, which differs between runs.
+    // The prefix up to `#` is dropped, because it has the server's role, which differs between
+    // runs.
     let states_failure = |line: &&&str| FAILURES.iter().any(|part| line.contains(part));
     let failure = *body.iter().find(states_failure)?;
     let failure = failure.split_once(" # ").map_or(failure, |(_, text)| text);
 
+    // Indented advice on reporting the bug follows the closing line, and belongs to the report.
     let is_advice = |line: &str| line.is_empty() || line.starts_with(' ');
     Some(Report {
         statement: format!("{}: {}", label::REDIS, failure.trim_start_matches("==> ")),

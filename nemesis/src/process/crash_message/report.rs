@@ -1,4 +1,5 @@
-//! The report of a failure, and the log from which the reader of each format takes it.
+//! The types that the parsers of all crash formats share: their input, a [`Log`], and their result,
+//! a [`Report`].
 
 use std::ops::Range;
 
@@ -41,10 +42,11 @@ pub(super) struct Report {
 }
 
 impl Report {
-    /// Returns true if it shows a bug even during a shutdown, in which a server may log any
-    /// exception that it has caught.
+    /// Returns true if the report shows a bug even if it was logged during a shutdown. Most
+    /// exceptions do not, because a server that stops may log any exception that it has caught.
     pub(super) fn is_defect(&self) -> bool {
-        // An uncaught exception ends only its own Java thread, as an interrupt does at a shutdown.
+        // An uncaught Java exception ends only its own thread. That is normal for a thread that a
+        // shutdown interrupts, so only the classes that indicate a bug count.
         if self.statement.starts_with("Exception in thread") {
             return self.is_programming_error();
         }
@@ -71,16 +73,16 @@ impl Report {
 /// Whether a reported failure is the reason for a later exit.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Fatality {
+    /// The failure always ends the process.
     Certain,
-    /// It is the handler's report of SIGABRT. A report directly before it has the reason.
+    /// A signal handler has reported SIGABRT. If another report directly precedes this one, that
+    /// report has the reason for the abort.
     Abort,
-    /// A process can survive it, and has if more than `messages_max` messages follow from the line
-    /// `from` on.
-    IfLast {
-        from: usize,
-        messages_max: usize,
-    },
-    /// It is printed when the process is already exiting.
+    /// The process may survive the failure. It is assumed to have survived if the log has more than
+    /// `messages_max` messages from the line with index `from` on.
+    IfLast { from: usize, messages_max: usize },
+    /// The failure cannot be the reason, because it is reported when the process is already
+    /// exiting.
     Never,
 }
 
@@ -148,8 +150,8 @@ impl<'a> Log<'a> {
     /// Joins the line at `start` with those that continue it, and returns the index after them.
     ///
     /// Go indents continuation lines with a tab, and C++ prints the exception's `what()`. Rust and
-    /// Python do not mark theirs, so up to `unmarked_max` messages of any form count as well. After
-    /// a colon, all the last messages of a process do.
+    /// Python do not mark theirs, so up to `unmarked_max` messages of any form count as well. If
+    /// the first line ends with a colon and the process has exited, there is no such limit.
     pub(super) fn statement(&self, start: usize, unmarked_max: usize) -> (String, usize) {
         let takes_all = self.has_exited && self.text(start).trim_end().ends_with(':');
         let continues = |(offset, line): &(usize, &Line<'_>)| {

@@ -39,9 +39,11 @@ fn backtrace(log: &Log<'_>, from: usize) -> Vec<String> {
 /// Returns the program's function in a frame such as `4: <kv::Log<T> as kv::Store>::sync`.
 fn function(frame: &str) -> Option<String> {
     let (_, symbol) = frame.split_once(": ")?;
+    // A full backtrace puts an address before the symbol, and crate hashes in brackets within it.
     let symbol = symbol.split_once(" - ").map_or(symbol, |(_, name)| name);
     let symbol = without_groups(symbol, '[', ']');
 
+    // Generic arguments are dropped, except that the `Type` of `<Type as Trait>::method` is kept.
     let own_type = match symbol.strip_prefix('<') {
         Some(qualified) => qualified.split([' ', '<', '>']).next()?,
         None => "",
@@ -51,7 +53,8 @@ fn function(frame: &str) -> Option<String> {
     let is_name = |part: &&str| !part.is_empty() && !part.starts_with('{') && !is_hash(part);
     let parts = Vec::from_iter(path.split("::").filter(is_name));
 
-    // A type without a path is a primitive or a parameter.
+    // The first part must be a crate. A type without a path has none, because it is a primitive or
+    // a generic parameter.
     let has_crate = parts.len() > 1 && (own_type.is_empty() || own_type.contains("::"));
     (has_crate && !LIBRARY_CRATES.contains(&parts[0])).then(|| parts.join("::"))
 }

@@ -1,4 +1,7 @@
-//! Reads the reports of AddressSanitizer and its relatives, and of Go's race detector.
+//! Parses the reports of AddressSanitizer and its relatives, and of Go's race detector.
+//!
+//! Each `read*` function tests whether the log line with index `at` starts a report in one format.
+//! A report's [`Fatality`] says whether it can explain the process's exit.
 
 use super::{
     go,
@@ -23,6 +26,7 @@ const LIBRARY_PATHS: [&str; 6] = [
 /// Returns the report of a sanitizer that starts at the line `at`, if one does.
 pub(super) fn read(log: &Log<'_>, at: usize) -> Option<Report> {
     let line = log.text(at);
+    // For example: `==7==ERROR: AddressSanitizer: heap-use-after-free on address …`.
     let (before, error) = line.split_once("Sanitizer: ")?;
     let (level, tool) = before.rsplit_once(": ")?;
     if !(level.ends_with("ERROR") || level.ends_with("WARNING")) || tool.contains(' ') {
@@ -34,21 +38,16 @@ pub(super) fn read(log: &Log<'_>, at: usize) -> Option<Report> {
     let is_race = error.starts_with("data race");
     let functions = functions(&body, function_in_frame, is_race);
 
-    let mut appendix = log.texts(summary).take(APPENDIX_LINES_MAX);
-    let last = match appendix.position(|line| line.ends_with("==ABORTING")) {
-        _ if log.text(summary + 1) == RULER => summary + 1,
-        Some(offset) if tool != "Leak" => summary + offset,
-        _ => summary,
-    };
-    let end = log.lines.len().min(last + 1);
+    let end = log.lines.len().min(last_line(log, summary, tool) + 1);
 
-    // The rest of the line has addresses and threads.
+    // Drop the addresses and thread ids after the error's name, which differ between runs.
     let error = error.split(" on ").next()?.split(" (").next()?;
     Some(Report {
         statement: format!("{tool}{}: {error}", label::SANITIZER),
         functions,
         lines: at..end,
         fatality: match tool {
+            // Leaks are reported when the process is already exiting.
             "Leak" => Fatality::Never,
             "Thread" if level.ends_with("WARNING") => if_last(end),
             _ => Fatality::Certain,
@@ -57,10 +56,24 @@ pub(super) fn read(log: &Log<'_>, at: usize) -> Option<Report> {
     })
 }
 
+/// Returns the index of the last line of a report by `tool`, given the index of its `summary`.
+fn last_line(log: &Log<'_>, summary: usize, tool: &str) -> usize {
+    if log.text(summary + 1) == RULER {
+        return summary + 1;
+    }
+    // AddressSanitizer continues up to the line in which it aborts. A leak report has no such line.
+    let mut appendix = log.texts(summary).take(APPENDIX_LINES_MAX);
+    match appendix.position(|line| line.ends_with("==ABORTING")) {
+        Some(offset) if tool != "Leak" => summary + offset,
+        _ => summary,
+    }
+}
+
 /// Returns the undefined behavior that the line `at` reports, if it does, as in
 /// `log.c:11:28: runtime error: signed integer overflow`. A stack trace is optional.
 pub(super) fn read_undefined_behavior(log: &Log<'_>, at: usize) -> Option<Report> {
     let (place, error) = log.text(at).split_once(": runtime error: ")?;
+    // The line and column numbers distinguish this from Go's `panic: runtime error: …`.
     let numbers = place.rsplit(':').map_while(|it| it.parse::<u32>().ok());
     if numbers.count() < 2 {
         return None;
@@ -96,6 +109,7 @@ pub(super) fn read_go_race(log: &Log<'_>, at: usize) -> Option<Report> {
 }
 
 /// Returns the fatality of a report after which a program continues, unless an option stops it.
+/// Such a report explains an exit only if the log has no message from the line `from` on.
 fn if_last(from: usize) -> Fatality {
     Fatality::IfLast {
         from,

@@ -3,7 +3,8 @@
 /// The starts of the names in the libraries of C and C++, in glog and in the sanitizers.
 const LIBRARY_PREFIXES: [&str; 5] = ["__", "std::", "google::", "absl::", "pthread_"];
 
-/// Other functions of those libraries, in which a program's mistake is often noticed.
+/// Other functions of those libraries. A crash often occurs in one of them although the bug is in
+/// its caller, so they are skipped.
 const LIBRARY_FUNCTIONS: &str = "_start start_thread clone clone3 abort raise gsignal killpg \
     new delete malloc calloc realloc free cfree posix_memalign aligned_alloc memcpy memmove memset \
     memcmp memchr bcmp strlen strnlen strcpy strncpy strcat strcmp strncmp strchr strdup \
