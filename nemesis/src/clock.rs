@@ -1,4 +1,5 @@
 //! Skews the wall clock of individual nodes from the outside, without changes to their executables.
+//! A *skew* is a deviation from real time, such as an offset or a drift.
 //!
 //! A node's process is stopped before its first instruction, and the code in `sys/skew.rs` is
 //! injected into its vDSO. From then on, two small writes to its memory change its clock
@@ -209,6 +210,7 @@ impl Clocks for VdsoClocks {
 #[derive(Debug)]
 pub(crate) struct NodeClock {
     node: Node,
+    /// The active skew, which the handler of the node's system calls also reads.
     wall: Arc<WallClock>,
     /// Lock it before `wall`.
     state: Mutex<ClockState>,
@@ -228,6 +230,7 @@ struct ClockState {
 enum SweepOutcome {
     /// Every process already had the current parameters.
     Done,
+    /// At least one process has been given the current parameters.
     Changed,
     /// The process with this pid is not patched.
     Unpatched(i32),
@@ -278,10 +281,13 @@ impl NodeClock {
         let parameters = skew.map_or_else(SkewParameters::default, |skew| {
             SkewParameters::of(skew, now_ns())
         });
+        // The kernel times waits that began earlier with its own clock. Once all processes have
+        // the new time, these waits are restarted, so that the seccomp listener can time them.
         let waits = self.wall.begin_step(parameters);
         let reading = self.update_processes(skew.is_some());
         self.wall.end_step();
-        if restart_waits(waits).is_err() {
+        let restarted = restart_waits(waits);
+        if restarted.is_err() {
             self.wall
                 .note_untranslated(TimeInterface::WaitInProgress, now_ns());
         }
@@ -307,6 +313,7 @@ impl NodeClock {
                         why: why.unwrap_or_else(|| NOT_FOLLOWED.to_owned()),
                     });
                 }
+                // The process may be in an exec. Release the lock, which patching it needs.
                 SweepOutcome::Unpatched(_) => {
                     drop(state);
                     thread::sleep(Duration::from_millis(1));
@@ -359,6 +366,8 @@ impl NodeClock {
         Ok(outcome)
     }
 
+    /// Reads the offset from the first patched process that still exists. Returns `None` if there
+    /// is none.
     fn reading(&self, state: &ClockState) -> Result<Option<Reading>, ClockError> {
         let Some(tree) = &state.tree else {
             return Ok(None);

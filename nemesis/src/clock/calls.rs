@@ -1,4 +1,7 @@
-//! The seccomp listener's handler for the calls that pass a wall-clock time to or from the kernel.
+//! Dispatches a node's system calls that pass a wall-clock time to or from the kernel.
+//!
+//! A clock fault gives the node a *skewed* (wrong) clock by patching its vDSO, but the kernel's
+//! clock stays correct. A seccomp filter therefore sends these calls to a *listener* in ordeal.
 //!
 //! | calls | with a correct clock | with a skewed one |
 //! |---|---|---|

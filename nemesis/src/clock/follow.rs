@@ -1,4 +1,7 @@
-//! Patches every executable that a node's processes run after the node has started.
+//! Installs the clock patch in every executable that a node's processes run after it has started.
+//!
+//! The patch is code in the vDSO that adds the node's clock *skew*, or error, to the time. Each
+//! exec maps a new, unpatched vDSO.
 //!
 //! ```text
 //!  node ── execve ──▶ seccomp filter ──▶ a new thread: attaches with ptrace, continues the call
@@ -14,8 +17,9 @@ use crate::sys::{self, PendingExec, Syscall, SyscallReply};
 impl NodeClock {
     /// Continues the intercepted exec `call`, and patches the new executable before it runs.
     ///
-    /// The listener must stay free meanwhile. If the exec fails, the caller may make its next call
-    /// before it is told to stop, and then cannot stop until that one has a reply.
+    /// The work runs on a new thread, because the thread that serves the seccomp `listener` must
+    /// not wait for the caller. If the exec fails, the caller may make another intercepted call
+    /// before ptrace has stopped it, and it cannot stop until that call has a reply.
     pub(super) fn follow(self: &Arc<Self>, listener: &OwnedFd, call: &Syscall) {
         let tracer = listener.try_clone().and_then(|listener| {
             let (clock, call) = (Arc::clone(self), *call);

@@ -1,8 +1,9 @@
 //! Injects the skew code into the vDSO of one process, and reads and writes its parameters.
 //!
-//! The code goes into the free space at the end of the vDSO, and the symbols of the time functions
-//! are redirected to it. It starts with a counter, whose lowest bit selects the active one of two
-//! copies of the parameters.
+//! The *skew code* (`sys/skew.rs`) replaces the vDSO's time functions, and adds an offset that its
+//! parameters define. It goes into the free space at the end of the vDSO, and the symbols of the
+//! time functions are redirected to it. It starts with a counter, whose lowest bit selects the
+//! active one of two copies of the parameters, so that they can change while the process runs.
 
 use std::{
     fs::{self, File, OpenOptions},
@@ -146,10 +147,12 @@ fn patch(
     let parsed = Vdso::new(bytes).and_then(parse);
     let (functions, code_at, segment_sizes) = parsed.map_err(|error| error.to_string())?;
 
-    let mut blob = code.bytes.to_vec();
-    let mut put =
-        |offset: usize, bytes: &[u8]| blob[offset..offset + bytes.len()].copy_from_slice(bytes);
+    let mut injected_code = code.bytes.to_vec();
+    let mut put = |offset: usize, bytes: &[u8]| {
+        injected_code[offset..offset + bytes.len()].copy_from_slice(bytes);
+    };
     put(code.copies, &encode_parameters(parameters));
+    // The vDSO's loadable segment must grow to include the code.
     let mut writes = Vec::from(segment_sizes.map(|(at, size)| (at, size.to_le_bytes().to_vec())));
 
     // Each row has a function, the offset of its replacement, and the offset at which the
@@ -184,7 +187,8 @@ fn patch(
         writes.extend(symbols.map(|symbol| (symbol.value_at, entry.to_le_bytes().to_vec())));
     }
 
-    writes.insert(0, (code_at, blob));
+    // The code is written first, before any symbol points to it.
+    writes.insert(0, (code_at, injected_code));
     Ok(VdsoPatch { writes, code_at })
 }
 

@@ -1,4 +1,7 @@
 //! Answers the system calls that read the wall clock without the vDSO.
+//!
+//! A clock fault *skews* a node's clock by patching its vDSO. These calls would return the real
+//! time, so ordeal intercepts them, executes them itself, and adds the node's offset.
 
 use std::{collections::BTreeMap, fs, os::unix::fs::FileExt};
 
@@ -49,7 +52,7 @@ impl Reads {
     }
 
     /// Returns true if the vDSO made `call`, as it does if it cannot read the machine's clock
-    /// source. The patch then skews the result.
+    /// source. The patched vDSO adds the offset to the result, so it must not be added here too.
     fn is_from_vdso(&mut self, call: &Syscall) -> bool {
         let address = call.instruction_pointer;
         *self.call_sites.entry(address).or_insert_with(|| {
@@ -88,30 +91,31 @@ fn execute_skewed(call: &Syscall, ahead_ns: i64) -> Option<SyscallReply> {
             }
             seconds
         }
-        number => {
-            let address = if number == libc::SYS_adjtimex {
-                first_arg
-            } else {
-                second_arg
-            };
-
-            let mut modes = [0; 4];
-            memory.read_exact_at(&mut modes, address).ok()?;
-            let modes = u32::from_ne_bytes(modes);
-            // The kernel decides whether a call may adjust the clock.
-            if ![0, libc::ADJ_OFFSET_SS_READ].contains(&modes) {
-                return None;
-            }
-
-            let mut kernel_clock = KernelClock::read().ok()?;
-            kernel_clock.shift(ahead_ns);
-            write(address, kernel_clock.words())?;
-            if modes == libc::ADJ_OFFSET_SS_READ {
-                // The offset after the modes is the remainder of an adjtime(3). A node has none.
-                write(address, &[i64::from(modes), 0])?;
-            }
-            kernel_clock.state
-        }
+        libc::SYS_adjtimex => fill_timex(&memory, first_arg, ahead_ns)?,
+        // The remaining call is `clock_adjtime`, whose first argument is the clock.
+        _ => fill_timex(&memory, second_arg, ahead_ns)?,
     };
     Some(SyscallReply::Value(result))
+}
+
+/// Executes an `adjtimex` whose `struct timex` is at `address`, and returns the call's result.
+fn fill_timex(memory: &fs::File, address: u64, ahead_ns: i64) -> Option<i64> {
+    // The structure's first field, the modes, selects what the call does.
+    let mut modes = [0; 4];
+    memory.read_exact_at(&mut modes, address).ok()?;
+    let modes = u32::from_ne_bytes(modes);
+    // Only the two modes that just read the clock are handled here. The kernel decides
+    // whether any other call may adjust it.
+    if ![0, libc::ADJ_OFFSET_SS_READ].contains(&modes) {
+        return None;
+    }
+
+    let mut kernel_clock = KernelClock::read().ok()?;
+    kernel_clock.shift(ahead_ns);
+    write_words(memory, address, kernel_clock.words()).ok()?;
+    if modes == libc::ADJ_OFFSET_SS_READ {
+        // The offset after the modes is the remainder of an adjtime(3). A node has none.
+        write_words(memory, address, &[i64::from(modes), 0]).ok()?;
+    }
+    Some(kernel_clock.state)
 }

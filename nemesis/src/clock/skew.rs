@@ -60,7 +60,9 @@ fn write_signed(f: &mut fmt::Formatter<'_>, ns: i64) -> fmt::Result {
 /// A skew in the form in which it is stored in a patched process.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct SkewParameters {
+    /// The constant part of the deviation.
     pub(super) offset_ns: i64,
+    /// The real time at which the skew was applied, since the Unix epoch.
     pub(super) base_ns: i64,
     /// The drift per real nanosecond since `base_ns`, in units of 2^-32 ns.
     pub(super) rate: i64,

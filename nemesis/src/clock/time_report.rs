@@ -1,4 +1,4 @@
-//! Checks the time that a node reports against the skew that was applied to it.
+//! Checks the time that a node reports against the *skew*, the clock error that a fault applied.
 //!
 //! ```text
 //!  skew applied ▲ … request ├──── the node reads its clock at an unknown instant ────┤ response
@@ -50,7 +50,8 @@ pub(crate) struct TimeReports {
 }
 
 impl TimeReports {
-    /// Records `report`. `set_ns` is the interval within which `skew` was applied.
+    /// Records `report`. `set_ns` has the times, on the harness's clock, just before and just after
+    /// `skew` was applied.
     pub(crate) fn record(&mut self, report: &ClockReport, skew: Skew, set_ns: (u64, u64)) {
         self.has_reported = true;
         // The node may have read its clock before the skew was applied.

@@ -1,4 +1,4 @@
-//! The kernel's wall clocks, and the times in the memory of a process.
+//! Reads the kernel's wall clocks, and reads and writes time values in another process's memory.
 
 use std::{fs::File, io, os::unix::fs::FileExt};
 

@@ -1,4 +1,5 @@
-//! A stub of the patch and the listener, for architectures that have no skew code.
+//! Replaces the vDSO patch and the system call handler of clock faults on architectures other than
+//! x86_64. Patching a process always fails, and no calls are intercepted.
 
 use std::{convert::Infallible, io, os::fd::OwnedFd, process::Command, sync::Arc};
 

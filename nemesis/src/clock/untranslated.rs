@@ -1,5 +1,8 @@
-//! Notes the calls that hand the kernel a wall-clock time which the listener cannot translate,
-//! because the kernel acts on it later or automatically.
+//! Records a node's use of wall-clock interfaces that a clock fault cannot affect.
+//!
+//! During a clock fault, ordeal translates most system calls between the node's wrong time and the
+//! real time. It cannot do so for timers and similar interfaces, because the kernel acts on them
+//! later. The record shows that the node saw two clocks, which can explain a failure.
 
 use std::fs;
 
@@ -34,8 +37,9 @@ pub(super) fn rules() -> Vec<CallRule> {
     };
 
     let mut rules = vec![
-        // A filter cannot see a timer's clock. Intercepting its creation instead would cast doubt
-        // on wall-clock timers with relative deadlines, which no skew affects.
+        // A seccomp filter cannot see a timer's clock, so every absolute deadline is intercepted,
+        // and `timer_use` looks the clock up. Intercepting a timer's creation instead would also
+        // record wall-clock timers with relative deadlines, which a wrong clock does not affect.
         absolute(libc::SYS_timerfd_settime),
         absolute(libc::SYS_timer_settime),
         call(libc::SYS_mq_timedsend).unless_null(4),
@@ -78,6 +82,8 @@ fn use_of(call: &Syscall) -> Option<(TimeInterface, i64)> {
     })
 }
 
+/// Returns the interface of a call that arms a timer, and the time until which the timer runs.
+/// Returns `None` if the timer does not use a wall clock, or is being disarmed.
 fn timer_use(call: &Syscall) -> Option<(TimeInterface, i64)> {
     let thread = call.thread;
     let id = call.int(0);

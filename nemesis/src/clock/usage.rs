@@ -1,4 +1,9 @@
-//! What the system calls of a node show about its use of a skewed clock.
+//! Records how a node used the wall clock while a fault *skewed* it (made it deviate from real
+//! time).
+//!
+//! Some kernel interfaces are *untranslated*: they keep using the real time. A node that uses one
+//! sees two clocks that disagree, which a real clock error would not cause, so a failure that
+//! follows may not be the node's bug.
 
 use std::fmt;
 

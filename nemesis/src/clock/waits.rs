@@ -1,8 +1,9 @@
 //! Times the waits for a wall-clock deadline while a node's clock is skewed: absolute sleeps, and
 //! the futex waits behind `pthread_cond_timedwait`, `sem_timedwait` and the like.
 //!
-//! The deadline cannot be rewritten, because callers reuse it. The listener holds the call instead,
-//! and does what the kernel would:
+//! The kernel would compare the deadline with the real time instead of the node's. The deadline
+//! cannot be rewritten, because callers reuse it. The seccomp *listener*, which receives the call,
+//! therefore *holds* it by delaying its reply, and does what the kernel would:
 //!
 //! | event | noticed by | reply |
 //! |---|---|---|
@@ -30,9 +31,9 @@ use crate::sys::{self, CallRule, Syscall, SyscallReply};
 
 /// The interval at which deadlines are compared with the clock.
 const TICK: Duration = Duration::from_millis(1);
-/// The longest interval between two looks at a futex word. The interval grows with the age of the
+/// The longest interval between two reads of a futex word. The interval grows with the age of the
 /// wait, because a server can have hundreds of idle threads.
-const LOOK_INTERVAL_MAX: Duration = Duration::from_millis(4);
+const WORD_CHECK_INTERVAL_MAX: Duration = Duration::from_millis(4);
 /// The interval at which a held thread is checked for signals.
 const SIGNAL_INTERVAL: Duration = Duration::from_millis(20);
 /// The age at which a futex wait gets a spurious wake-up, which futex(2) allows. It makes up for a
@@ -60,11 +61,12 @@ pub(super) fn rules() -> Vec<CallRule> {
 /// A call that the listener has not answered yet.
 struct HeldWait {
     call: Syscall,
+    /// The caller's memory, which contains the futex word.
     memory: File,
     clock: i32,
     deadline_ns: i64,
     began: Instant,
-    next_look: Instant,
+    next_word_check: Instant,
     next_signal_check: Instant,
 }
 
@@ -85,7 +87,7 @@ impl HeldWait {
             memory,
             clock,
             began: now,
-            next_look: now,
+            next_word_check: now,
             next_signal_check: now + SIGNAL_INTERVAL,
         })
     }
@@ -108,18 +110,22 @@ impl HeldWait {
             Phase::Correct | Phase::Stepping => false,
         };
         let age = now - self.began;
-        if self.is_futex() && (is_due || now >= self.next_look) {
-            self.next_look = now + LOOK_INTERVAL_MAX.min(age / 8);
+        // A wake-up takes precedence over a timeout, so the word is also checked at the deadline.
+        if self.is_futex() && (is_due || now >= self.next_word_check) {
+            self.next_word_check = now + WORD_CHECK_INTERVAL_MAX.min(age / 8);
             if self.has_word_changed() {
                 return Some(SyscallReply::FakeSuccess);
             }
         }
+
+        // At its deadline, a futex wait fails, whereas a sleep succeeds.
         if is_due && self.is_futex() {
             return Some(SyscallReply::Errno(libc::ETIMEDOUT));
         }
         if is_due {
             return Some(SyscallReply::FakeSuccess);
         }
+
         if now < self.next_signal_check {
             return None;
         }
@@ -132,7 +138,8 @@ impl HeldWait {
 }
 
 /// Returns true if `thread`, whose call is held, has a signal to process or has exited. After a
-/// signal, the kernel makes it wait for the reply uninterruptibly.
+/// signal, the kernel makes it wait for the reply uninterruptibly, which shows as state `D`. State
+/// `Z` means that it has exited.
 fn is_interrupted(thread: u32) -> bool {
     let Ok(stat) = fs::read_to_string(format!("/proc/{thread}/task/{thread}/stat")) else {
         return true;
@@ -173,6 +180,7 @@ impl HeldWaits {
         let Some(mut wait) = HeldWait::new(call) else {
             return Some(SyscallReply::Continue);
         };
+        // As in the kernel, a futex wait fails immediately if the word already has another value.
         if wait.is_futex() && wait.has_word_changed() {
             return Some(SyscallReply::Errno(libc::EAGAIN));
         }
@@ -193,6 +201,8 @@ impl HeldWaits {
             self.next_tick = now + TICK;
             let phase = self.clock.phase();
             self.by_thread.retain(|_, wait| {
+                // Once the clock is correct again, hand the wait back to the kernel. That is
+                // refused if another skew has begun since `phase` was read.
                 let is_released = phase == Phase::Correct && self.clock.leave_to_kernel(&wait.call);
                 let reply = if is_released {
                     Some(SyscallReply::Continue)

@@ -1,5 +1,10 @@
-//! The time as one node sees it, for everything that answers on the kernel's behalf: the seccomp
-//! listener and the simulated disk.
+//! The time as one node sees it, for the parts of ordeal that answer in the kernel's place: the
+//! simulated disk, and the seccomp *listener*, which handles the node's time-related system calls.
+//!
+//! A *skew* is an injected clock error, and a *step* is a change of the skew. While the clock is
+//! skewed, the listener *holds* each wait for a wall-clock deadline: it delays its reply until the
+//! node's clock reaches the deadline. An *untranslated* interface, such as a timerfd, still uses
+//! the kernel's clock. Its use is recorded, because it can explain a node's failure.
 //!
 //! The lock is never held during I/O. Access to a node's memory can wait for its simulated disk,
 //! which in turn reads this clock.
@@ -20,9 +25,11 @@ pub(crate) struct WallClock(Mutex<State>);
 #[derive(Debug, Default)]
 struct State {
     parameters: SkewParameters,
+    /// Whether new parameters are being written into the node's processes.
     is_stepping: bool,
     /// The pid of the node's latest root process.
     pid: Option<u32>,
+    /// Whether a listener receives the node's calls. Without one, they cannot be observed.
     has_listener: bool,
     /// The last wall-clock wait that each thread has left to the kernel. It may have ended.
     kernel_waits: BTreeMap<u32, Syscall>,
@@ -83,20 +90,24 @@ impl WallClock {
         state.pid = Some(pid);
         state.kernel_waits.clear();
         state.has_held_wait = false;
+        // The timers of the earlier processes have ended with them.
         for until_ns in state.untranslated.values_mut() {
             *until_ns = now_ns.min(*until_ns);
         }
     }
 
-    /// Changes the skew. Returns the waits that the kernel may be timing with its own clock.
+    /// Changes the skew. Returns the waits that the kernel may be timing with its own clock, which
+    /// the caller must restart so that the listener can hold them.
     pub(super) fn begin_step(&self, parameters: SkewParameters) -> Vec<Syscall> {
         let mut state = lock(&self.0);
         state.parameters = parameters;
         state.is_stepping = true;
         state.has_held_wait = false;
+        // If the skew is being removed, the kernel's clock is the right one for every wait.
         if parameters == SkewParameters::default() {
             return Vec::new();
         }
+        // Uses that have ended before this skew cannot be affected by it.
         let now_ns = now_ns();
         state.untranslated.retain(|_, until_ns| *until_ns >= now_ns);
         let waits = std::mem::take(&mut state.kernel_waits);
