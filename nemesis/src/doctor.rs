@@ -1,5 +1,5 @@
-//! Determines which faults can be injected on this machine by injecting each class in a temporary
-//! network.
+//! Determines which faults can be injected on this machine, for `ordeal doctor` and before each
+//! run. A *probe* injects one class of faults in a temporary network, and yields a [`Row`].
 //!
 //! Nothing is inferred from versions, files or permissions. Partitions are available if a packet
 //! passes before the partition, is dropped during it and passes after the heal. Pauses are
@@ -103,8 +103,8 @@ fn examine_effects(
     classes.iter().filter_map(probe).collect()
 }
 
-/// Probes `class` on `network`, or reports why that is missing. Returns `None` for a class that has
-/// no probe.
+/// Probes `class` on `network`. If `network` is an error, the row reports that error instead.
+/// Returns `None` for a class that has no probe.
 fn probe_class(
     class: FaultClass,
     sandbox: Option<&Sandbox>,
@@ -140,6 +140,7 @@ fn probe_class(
 /// Probes every fault class with every backend.
 pub fn examine_all(sandbox: &Sandbox) -> Vec<Row> {
     let mut rows = examine(sandbox, &FaultClass::ALL.into());
+    // Each additional row goes directly after the first row of its fault class.
     for row in [seccomp::examine_seccomp(sandbox), backoff::examine(sandbox)] {
         let class_index = rows.iter().position(|other| other.fault == row.fault);
         rows.insert(class_index.map_or(0, |at| at + 1), row);
@@ -153,7 +154,8 @@ pub fn examine_all(sandbox: &Sandbox) -> Vec<Row> {
     rows
 }
 
-/// Returns the classes of `schedule` that a [`Row`] can name. The others have no probe.
+/// Returns the fault classes in `schedule` that the public enum [`FaultClass`] has, and that a
+/// [`Row`] can therefore name. Newer kinds of fault have no probe.
 fn probed_classes(schedule: &FaultPlan) -> BTreeSet<FaultClass> {
     let classes = schedule.classes().into_iter();
     classes.filter_map(FaultKind::released).collect()
@@ -181,6 +183,7 @@ pub fn choose_network(
     if choice.backend == Backend::Switch {
         return (choice, examine_effects(sandbox, &classes, &effects));
     }
+    // The iptables rows cover only network faults, so probe the remaining classes too.
     let unprobed = classes
         .into_iter()
         .filter(|class| iptables_rows.iter().all(|row| row.fault != *class));

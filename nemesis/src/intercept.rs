@@ -1,5 +1,8 @@
-//! Shares one seccomp listener among the backends that intercept a node's system calls. The kernel
-//! allows a process only one.
+//! Shares one seccomp listener among the backends that intercept a node's system calls.
+//!
+//! A seccomp filter suspends selected calls, and the *listener* is the file descriptor on which
+//! ordeal receives and answers them. The kernel allows a process only one, but the disk, clock and
+//! network backends may all need it.
 
 use std::{io, os::fd::OwnedFd, time::Duration};
 
@@ -22,8 +25,8 @@ pub(crate) trait Interceptor: Send {
     }
 }
 
-/// Returns a [`Filter`] that passes each call to the `interceptors` whose rules match it. See
-/// [`Filter::new`] for `is_required`.
+/// Returns a [`Filter`] that passes each call to the `interceptors` whose rules match it. Unless
+/// `is_required` is true, a process in which the filter cannot be installed runs without it.
 pub(crate) fn filter(
     interceptors: Vec<Box<dyn Interceptor>>,
     is_required: bool,
@@ -32,8 +35,8 @@ pub(crate) fn filter(
     let mut interceptors = Vec::from_iter(interceptors.into_iter().map(with_rules));
     let rules = Vec::from_iter(interceptors.iter().flat_map(|(rules, _)| rules).cloned());
 
-    // If this thread ends before the last process with the filter, their calls fail with ENOSYS,
-    // so a node never sees a false success.
+    // The closure runs on a thread of its own. If that thread ends while processes still have the
+    // filter, their calls fail with ENOSYS, so a node never sees a false success.
     Filter::new(&rules, is_required, move |calls| {
         let listener = calls.descriptor();
         for (_, interceptor) in &mut interceptors {
@@ -41,6 +44,7 @@ pub(crate) fn filter(
         }
 
         let mut timeout = None;
+        // `call` is `None` after a timeout, and then only the postponed calls need attention.
         while let Ok(call) = calls.next_call(timeout) {
             for (rules, interceptor) in &mut interceptors {
                 let is_own = |call: &&Syscall| {

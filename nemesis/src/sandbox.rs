@@ -140,8 +140,8 @@ pub fn enter_with_cleanup(cleanup: impl FnOnce()) -> Result<Sandbox, SandboxErro
     enter_as(None, cleanup).map(|rootless| Sandbox { rootless })
 }
 
-/// Creates the three processes, with namespaces unless there is a `mark` to use instead. Returns
-/// true if that took a user namespace.
+/// Creates init and the harness. They get new namespaces, unless there is a `mark`: an inherited
+/// tag that identifies the run's processes instead. Returns true if a user namespace was needed.
 fn enter_as(mark: Option<Mark>, cleanup: impl FnOnce()) -> Result<bool, SandboxError> {
     let threads = fs::read_dir("/proc/self/task")
         .map_err(|source| SandboxError::call("read /proc/self/task", source))?
@@ -172,10 +172,13 @@ fn enter_blocked(
 ) -> Result<bool, SandboxError> {
     // An inherited SIG_IGN for SIGCHLD would make it impossible to wait for children.
     sys::reset_signal(Signal::SIGCHLD).map_err(|e| SandboxError::call("signal", e))?;
-    let rootless = mark.is_none() && namespaces::unshare_all()?;
-    if mark.is_some() {
+    let rootless = if mark.is_some() {
+        // Without a pid namespace, this process must adopt the run's orphans if init is killed.
         set_child_subreaper(true).map_err(|e| SandboxError::call("prctl", e))?;
-    }
+        false
+    } else {
+        namespaces::unshare_all()?
+    };
     let (failure_reader, failure_writer) =
         pipe2(nix::fcntl::OFlag::O_CLOEXEC).map_err(|source| SandboxError::call("pipe", source))?;
     match sys::fork_single_threaded().map_err(|e| SandboxError::call("fork", e))? {

@@ -46,8 +46,9 @@ named_enum! {
     }
 }
 
-/// The effects to apply to every packet on an edge. It always has at least one effect, because it
-/// can only be constructed through [`FromStr`].
+/// The effects of one packet fault, named after traffic shaping. They apply to every packet on the
+/// affected links. There is always at least one effect, because a value can only be constructed
+/// through [`FromStr`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
 pub struct Shaping {
@@ -62,7 +63,7 @@ pub struct Shaping {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Delay {
     by_us: u32,
-    /// The maximum deviation from `by_us`, which it never exceeds.
+    /// The maximum deviation from `by_us`. It is at most `by_us`, so no delay is negative.
     jitter_us: u32,
 }
 
@@ -237,6 +238,7 @@ fn quantity(text: &str, units: [(&str, u64); 3]) -> Option<u64> {
 
 impl fmt::Display for Share {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // One percent is 10,000 parts per million.
         let percent = self.0 / 10_000;
         let rest = self.0 % 10_000;
         let decimals = format!("{rest:04}");

@@ -24,12 +24,14 @@ pub(crate) fn in_parallel<K: Copy + Ord + Send, T: Send>(
         let work = &work;
         let start = |&key: &K| (key, scope.spawn(move || work(key)));
         let threads: Vec<_> = keys.iter().map(start).collect();
-        let ended = threads
-            .into_iter()
-            .map(|(key, thread)| (key, thread.join()));
-        let ended =
-            ended.map(|(key, result)| (key, result.unwrap_or_else(|panic| resume_unwind(panic))));
-        ended.collect()
+
+        let mut results = BTreeMap::new();
+        for (key, thread) in threads {
+            // A panic in `work` continues on the calling thread.
+            let result = thread.join().unwrap_or_else(|panic| resume_unwind(panic));
+            results.insert(key, result);
+        }
+        results
     })
 }
 

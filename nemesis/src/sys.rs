@@ -121,7 +121,8 @@ pub(crate) fn enter_before_exec(command: &mut Command, namespace: Arc<OwnedFd>) 
 }
 
 /// Configures `command` to set `RLIMIT_LOCKS` to `mark` before exec, with all signals unblocked and
-/// at their default disposition.
+/// at their default disposition. Linux ignores that limit, so it serves as an inherited tag by
+/// which a node's processes can be found.
 pub(crate) fn mark_before_exec(command: &mut Command, mark: u64) {
     let prepare = move || {
         setrlimit(Resource::RLIMIT_LOCKS, mark, mark)?;
@@ -131,7 +132,8 @@ pub(crate) fn mark_before_exec(command: &mut Command, mark: u64) {
     unsafe { command.pre_exec(prepare) };
 }
 
-/// Configures `command` to enter `boot` before exec.
+/// Configures `command` to enter `boot` before exec, which gives it the boot id and the shared
+/// memory of its node's latest simulated reboot.
 pub(crate) fn boot_before_exec(command: &mut Command, boot: Arc<Boot>) {
     // SAFETY: `Boot::enter` calls only setns, unshare, mount and umount2, on paths that were
     // allocated earlier. It does not allocate or lock.

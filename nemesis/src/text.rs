@@ -28,6 +28,7 @@ pub(crate) fn listed(words: &[&str]) -> String {
 pub(crate) fn similar_word<'a>(written: &str, known: &[&'a str]) -> Option<&'a str> {
     let distance = |word: &&str| strsim::osa_distance(written, word);
     let nearest = known.iter().copied().min_by_key(distance)?;
+    // A word that needs half of its characters changed is a different word, not a misspelling.
     (2 * distance(&nearest) < nearest.len()).then_some(nearest)
 }
 

@@ -1,4 +1,7 @@
 //! The fault backends of a run without namespaces, and the faults that they cannot inject.
+//!
+//! The network of such a run is the *relay*, which redirects the nodes' socket calls with seccomp
+//! and forwards their traffic on the loopback interface.
 
 use std::sync::Arc;
 
@@ -13,8 +16,9 @@ use crate::{
 /// The reason why a fault of the simulated disk is impossible.
 pub(crate) const NEEDS_FUSE: &str = "it needs the simulated disk, and so namespaces and FUSE";
 
-/// Creates the network for `nodes` nodes. A process has one seccomp listener, so the network also
-/// connects each node to the backends for `disks` and `clocks`.
+/// Creates the network for `nodes` nodes. `mark` is the tag that identifies the run's processes. A
+/// process can have only one seccomp listener, so the network also passes each node's system calls
+/// to the backends for `disks` and `clocks`.
 ///
 /// # Errors
 ///

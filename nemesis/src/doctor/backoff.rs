@@ -17,8 +17,8 @@ const PARTITION_DURATION: Duration = Duration::from_millis(300);
 
 pub(super) const MECHANISM: &str = "TCP backoff cap (net.ipv4.tcp_rto_max_ms)";
 
-/// Runs the probe. It also passes on a kernel without the cap, because runs then measure the
-/// backoff.
+/// Runs the probe, and returns its row for the output of `ordeal doctor`. The probe also passes on
+/// a kernel without the cap, because a run then measures the backoff and allows for it.
 pub(super) fn examine(sandbox: &Sandbox) -> Row {
     Row {
         fault: FaultClass::Partition,
@@ -51,7 +51,10 @@ fn attempt(sandbox: &Sandbox, budget: &ProbeBudget) -> ProbeResult {
     })
 }
 
+/// Partitions n1 from n2 while one byte is in flight between them. Returns the time from the end of
+/// the partition until that byte arrives.
 fn time_to_resume(switch: &Switch, budget: &ProbeBudget) -> Result<Duration, ProbeError> {
+    // A grudge is the set of links to block: here, those between n1 and the rest of two nodes.
     let grudge = Grudge::isolate(N1, 2);
     let connection = OldConnection::over(switch, &grudge);
     let mut connection = connection.ok_or_else(|| budget.timed_out("n1 did not connect to n2"))?;

@@ -1,5 +1,6 @@
-//! Probes iptables and tc. Each packet effect is probed separately, because each needs its own
-//! kernel module.
+//! Tests which network faults iptables and tc can inject on this machine, for `ordeal doctor` and
+//! for the choice of a backend. Each mechanism is probed separately, because each needs its own
+//! kernel module, and yields one [`Row`] of results.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -40,6 +41,8 @@ pub(super) fn examine(
     classes: &BTreeSet<FaultClass>,
     effects: &BTreeSet<PacketEffect>,
 ) -> Vec<Row> {
+    // The effects to probe, by the position and the name of their mechanism. The entry for
+    // partitions comes first, and has no effects.
     let mut needed = BTreeMap::new();
     if classes.contains(&FaultClass::Partition) {
         needed.insert((0, PARTITION_MECHANISM), Vec::new());

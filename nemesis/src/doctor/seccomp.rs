@@ -1,4 +1,7 @@
-//! Selects the disk backend, and probes the seccomp backend.
+//! Selects the disk backend, and tests whether the seccomp backend works on this machine.
+//!
+//! The FUSE backend simulates a whole disk. The seccomp backend only intercepts a node's system
+//! calls, so it cannot change stored data. A [`Row`] is the result of one probe.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -74,6 +77,7 @@ pub fn choose_disks(
     (choice(DiskBackend::Fuse, why), rows)
 }
 
+/// Probes `class` with the seccomp backend, or reports that its faults need FUSE.
 fn probe_class(sandbox: &Sandbox, class: FaultClass, needs_fuse: bool) -> Row {
     if class == FaultClass::Disk && !needs_fuse {
         return examine_seccomp(sandbox);
@@ -98,7 +102,8 @@ pub(super) fn examine_seccomp(sandbox: &Sandbox) -> Row {
     }))
 }
 
-/// Probes the backend with the listener that it shares with the relay.
+/// Probes the seccomp backend in a run without namespaces. It then shares its seccomp listener with
+/// the relay, which is the network of such a run. `mark` identifies the run's processes.
 pub(super) fn examine_with_relay(mark: Mark) -> Row {
     seccomp_row(with_retry(|budget| {
         let disks = scratch_disks()?;
@@ -135,6 +140,8 @@ fn scratch_disks() -> Result<Arc<SeccompDisks>, ProbeError> {
     Ok(Arc::new(SeccompDisks::new(paths, &faults)?))
 }
 
+/// Runs `sync` as node n1 during an injected fsync error and after it, and checks that only the
+/// first run fails.
 fn check_sync_fails_until_healed(
     network: &dyn Network,
     prepare: Option<Prepare>,
@@ -146,6 +153,7 @@ fn check_sync_fails_until_healed(
 
     let run_sync = || {
         processes.start(N1)?;
+        // An exit that was not requested is recorded as `Died`, even if its code is 0.
         let ended = || matches!(processes.state(N1), State::Died(_));
         budget.until("`sync` did not exit", ended)?;
         match processes.state(N1) {

@@ -1,4 +1,5 @@
-//! Probes the fault backends that need no namespaces.
+//! Tests which faults can be injected without namespaces. The network is then the *relay*, which
+//! forwards the nodes' connections on the loopback interface.
 
 use std::collections::BTreeSet;
 
@@ -14,11 +15,13 @@ use crate::{
 
 const MECHANISM: &str = "relay on the loopback interface, with seccomp user notification";
 
-/// Probes the faults of `plan`, or all fault classes if there is none.
+/// Probes the faults of `plan`, or all fault classes if there is none, and returns one row of
+/// results for each class. `mark` is the tag that identifies this run's processes.
 pub fn examine_unprivileged(mark: Mark, plan: Option<&FaultPlan>) -> Vec<Row> {
     let classes = plan.map_or(FaultClass::ALL.into(), probed_classes);
     let effects = plan.map_or(Relay::EFFECTS.into(), FaultPlan::effects);
-    // The probes act as a client, whose refused connections the relay resets.
+    // The probes connect as a client. The relay refuses a client's connection by accepting and
+    // resetting it, so the effect `refuse` is probed as `reset`.
     let as_client = |effect| match effect {
         PacketEffect::Refuse => PacketEffect::Reset,
         effect => effect,
@@ -30,16 +33,19 @@ pub fn examine_unprivileged(mark: Mark, plan: Option<&FaultPlan>) -> Vec<Row> {
 
     let examine = |class| {
         let mut row = match class {
+            // Seccomp can fail disk calls. The other disk faults need FUSE, and so are unavailable.
             FaultClass::Disk => return Some(seccomp::examine_with_relay(mark)),
             _ if class.needs_disk() => probe_class(class, None, Err(&NEEDS_FUSE.into()), &effects)?,
             _ => probe_class(class, None, network, &effects)?,
         };
 
-        // A row that names a network backend was probed on the relay instead.
-        if row.backend.take().is_some() {
+        // `probe_class` labels network faults with the switch, but the relay was probed instead.
+        if row.backend.is_some() {
+            row.backend = None;
             row.mechanism = MECHANISM;
         }
 
+        // The relay blocks TCP streams in another way than datagrams, so they need their own probe.
         if class == FaultClass::Partition
             && row.is_available()
             && let Ok(network) = network

@@ -1,7 +1,8 @@
 //! Timeouts, retries and errors of probes.
 //!
-//! A probe can time out on a busy machine that supports the fault. It is therefore retried once
-//! with a tenfold timeout, and a second timeout is reported with the load average.
+//! A probe tests whether a fault can be injected on this machine. It can time out on a busy machine
+//! that supports the fault. It is therefore retried once with a tenfold timeout, and a second
+//! timeout is reported with the load average.
 
 use std::{
     fs, io, thread,
@@ -133,7 +134,7 @@ impl From<NetworkError> for ProbeError {
                 "no rule or qdisc has this effect".to_owned(),
                 "use `--network switch`".to_owned(),
             ),
-            // The word comes from the output of `tc`.
+            // `said` is the command's error output, in which `tc` mentions a qdisc that it rejects.
             NetworkError::Tool { said, .. } if said.contains("qdisc") => {
                 return Self::QdiscRejected(error.to_string());
             }

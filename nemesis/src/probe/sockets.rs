@@ -1,4 +1,5 @@
-//! The sockets with which probes observe the effect of network faults.
+//! The sockets with which probes observe the effect of network faults. A probe tests whether a
+//! fault works on this machine, in a temporary network whose only node is n1.
 
 use std::net::{SocketAddr, TcpListener, UdpSocket};
 
@@ -22,14 +23,14 @@ impl<'a> ProbeSockets<'a> {
         budget: &'a ProbeBudget,
     ) -> Result<Self, ProbeError> {
         let open = || {
-            let [here, there] = [Endpoint::Clients, N1.into()]
+            let [client_address, n1_address] = [Endpoint::Clients, N1.into()]
                 .map(|end| network.addresses_of(end, Endpoint::Clients)[0]);
-            let clients = UdpSocket::bind((here, 0))?;
+            let clients = UdpSocket::bind((client_address, 0))?;
             let n1 = network
                 .namespace(N1)
-                .run(move || UdpSocket::bind((there, 0)))??;
+                .run(move || UdpSocket::bind((n1_address, 0)))??;
             n1.set_read_timeout(Some(budget.wait))?;
-            clients.connect((there, n1.local_addr()?.port()))?;
+            clients.connect((n1_address, n1.local_addr()?.port()))?;
             Ok(Self {
                 clients,
                 n1,

@@ -1,8 +1,10 @@
 //! The substitute for a sandbox on a machine that forbids namespaces.
 //!
-//! It has the same three processes. The harness and its descendants carry a [`Mark`], and both init
-//! and the outer process kill everything with that mark before they exit. Nothing leaks unless both
-//! are killed at once; init has its own session and name, so that takes more than `pkill ordeal`.
+//! Like a real sandbox, it has three processes: the outer one that the user started, its child
+//! *init*, and the harness. The harness and its descendants carry a [`Mark`], an inherited tag, and
+//! both init and the outer process kill everything with that mark before they exit. Nothing leaks
+//! unless both are killed together. Init has its own session and process name, so `pkill ordeal`
+//! does not reach it.
 
 use std::io::{self, Read as _, Write as _};
 
@@ -23,7 +25,7 @@ use crate::{mark::Mark, sys};
 pub fn enter_unprivileged(cleanup: impl FnOnce()) -> Result<Mark, SandboxError> {
     let mark = Mark::fresh();
     let cleanup = || {
-        // This process may have other children.
+        // The outer process may have unrelated children, so select by the mark alone.
         destroy(mark, None);
         cleanup();
     };

@@ -1,5 +1,9 @@
-//! Pid 1 of the sandbox. It sets up the mounts, forks the harness, reaps orphans, and exits when
-//! the harness or the outer process does. Without namespaces, it kills the run's processes itself.
+//! Init, the second of the sandbox's three processes: *outer* (which the user started), init and
+//! the *harness* (which runs the test).
+//!
+//! Init is pid 1 of the sandbox. It sets up the mounts, forks the harness, reaps orphans, and exits
+//! when the harness or outer does. Without namespaces, the run's processes inherit a [`Mark`]
+//! instead, by which init finds and kills them before it exits.
 
 use std::{
     io::Write,
@@ -29,6 +33,9 @@ use super::{
 use crate::{mark::Mark, sys};
 
 /// Sets up the sandbox and forks. Returns only in the harness.
+///
+/// `outer` is a pidfd of the outer process, `watched` are the blocked signals to handle, and
+/// `report` is the pipe that tells outer about a failed setup.
 pub(super) fn run(outer: &OwnedFd, watched: &SigSet, mark: Option<Mark>, report: OwnedFd) {
     let (call, errno) = match set_up(outer, watched, mark) {
         Ok(ForkSide::Harness) => return,
@@ -48,6 +55,7 @@ pub(super) fn run(outer: &OwnedFd, watched: &SigSet, mark: Option<Mark>, report:
     sys::exit_now(INTERNAL_ERROR)
 }
 
+/// The process in which `set_up` has returned.
 enum ForkSide {
     Init { harness: Pid, signals: SignalFd },
     Harness,
@@ -55,6 +63,7 @@ enum ForkSide {
 
 type FailedCall = (&'static str, Errno);
 
+/// Ties this process's life to that of outer, and gives the new pid namespace its own `/proc`.
 fn become_pid_1(outer: &OwnedFd) -> Result<(), FailedCall> {
     set_pdeathsig(Signal::SIGKILL).map_err(|e| ("prctl PR_SET_PDEATHSIG", e))?;
     // Outer may have exited before the parent-death signal was set. The parent pid of pid 1 is
@@ -94,7 +103,9 @@ fn set_up(outer: &OwnedFd, watched: &SigSet, mark: Option<Mark>) -> Result<ForkS
             setsid().map_err(|e| ("setsid", e))?;
             if let Some(mark) = mark {
                 mark.apply().map_err(|e| (SET_MARK, e))?;
-                // Yama lets a process access the memory of its descendants only.
+                // The Yama security module may let a process access the memory of its descendants
+                // only. The harness rewrites the nodes' system calls, so it must adopt their
+                // orphans.
                 adopt_orphans()?;
             }
             Ok(ForkSide::Harness)

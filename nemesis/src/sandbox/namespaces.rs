@@ -44,6 +44,7 @@ pub(super) fn unshare_all() -> Result<bool, SandboxError> {
 pub(super) fn explain(call: &str, source: io::Error) -> SandboxError {
     let errno = Errno::from_raw(source.raw_os_error().unwrap_or(0));
     let advice = match advice(errno, setting) {
+        // This call is made only without namespaces, so advice about them would mislead.
         _ if call == SET_MARK => None,
         // AppArmor can allow a user namespace but withhold its capabilities. Mounting /proc then
         // fails too, so this explanation takes precedence.
@@ -60,7 +61,8 @@ pub(super) fn explain(call: &str, source: io::Error) -> SandboxError {
 /// The name under which init reports a failure to mount the sandbox's /proc.
 pub(super) const MOUNT_PROC: &str = "mount /proc";
 
-/// The name under which the harness reports a failure to take its mark.
+/// The name under which the harness reports a failure to set its mark, the resource limit that
+/// identifies a run's processes if there are no namespaces.
 pub(super) const SET_MARK: &str = "set RLIMIT_LOCKS, which needs `ulimit -x unlimited`";
 
 /// A user namespace may mount /proc only if that does not reveal paths masked in the existing one.
@@ -127,6 +129,7 @@ fn exhausted(setting: impl Fn(&str) -> Option<String>) -> String {
     )
 }
 
+/// Returns true if `status`, the text of `/proc/PID/status`, shows seccomp mode 2: a filter.
 fn seccomp_filtered(status: Option<String>) -> bool {
     let status = status.unwrap_or_default();
     status.lines().any(|line| {

@@ -23,8 +23,11 @@ use nix::{
 use super::{INTERNAL_ERROR, SandboxError};
 use crate::sys;
 
-/// Waits for init to exit, runs `cleanup`, and exits with the harness's code. Returns only if the
-/// sandbox could not be set up, with the error that init reported through `failure`.
+/// Waits for `init`, the sandbox's first process and the harness's parent, to exit. Then runs
+/// `cleanup`, and exits with the harness's code. `watched` are the blocked signals to handle.
+///
+/// Returns only if the sandbox could not be set up, with the error that init wrote to the pipe
+/// `failure`.
 pub(super) fn supervise(
     init: Pid,
     watched: &SigSet,

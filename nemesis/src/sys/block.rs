@@ -1,4 +1,6 @@
-//! Loop devices and file system shutdown. See loop(4) and ioctl_xfs_goingdown(2).
+//! System calls for disks that use a real file system: attaching loop devices, shutting a file
+//! system down as in a power loss, and isolating a thread's descriptors and mounts. See loop(4) and
+//! ioctl_xfs_goingdown(2).
 
 use std::{
     fs::{File, OpenOptions},
@@ -101,6 +103,8 @@ fn isolate(keep: [i32; 2]) -> io::Result<()> {
     unshare(CloneFlags::CLONE_FILES | CloneFlags::CLONE_NEWNS)?;
     let low = keep[0].min(keep[1]);
     let high = keep[0].max(keep[1]);
+    // Close the descriptors below, between and above the two to keep. 0 to 2 are the standard
+    // streams.
     for (first, last) in [(3, low - 1), (low + 1, high - 1), (high + 1, i32::MAX)] {
         if first <= last {
             // SAFETY: the table was just unshared, so this closes only copies that nothing owns.

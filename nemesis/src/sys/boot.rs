@@ -21,7 +21,7 @@ const DOMAIN_NAME: &str = "sys/kernel/domainname";
 const BOOT_ID: &str = "sys/kernel/random/boot_id";
 const SHARED_MEMORY: &str = "/dev/shm";
 
-/// The places that a reboot of one node concerns.
+/// The directories that a simulated reboot of one node must mount, keep or unmount.
 #[derive(Debug, Clone, Default)]
 pub struct Machine {
     /// The directory on which to mount the node's `/dev/shm`. It is `None` for a node that starts a
@@ -84,8 +84,8 @@ impl Boot {
         }
         unshare(CloneFlags::CLONE_NEWNS)?;
         for disk in &self.other_disks {
-            // This copy of a mount would keep its disk alive through a power loss. The call fails
-            // if the directory is not a mount point.
+            // The new mount namespace has a copy of every mount, which would keep another node's
+            // disk alive through its power loss. The call fails if nothing is mounted there.
             let _ = umount2(disk.as_c_str(), MntFlags::MNT_DETACH);
         }
         self.binds.iter().try_for_each(bind)
@@ -102,6 +102,7 @@ pub fn show_boot_id(proc: &Path) -> io::Result<()> {
     let domain_name = fs::read_to_string(proc.join(DOMAIN_NAME))?;
     let digits = domain_name.trim().replace('-', "");
     let id = u128::from_str_radix(&digits, 16);
+    // Only a reboot sets the domain name to a UUID.
     if id.is_ok_and(|id| uuid(id) == domain_name.trim()) {
         bind(&boot_id_bind(proc)?)?;
     }
@@ -122,6 +123,7 @@ fn create_namespaces(id: u128) -> io::Result<[OwnedFd; 2]> {
 
 /// Formats `bits` as a random UUID: version 4, variant 1.
 fn uuid(bits: u128) -> String {
+    // The version is the four bits from bit 76, and the variant the two bits from bit 62.
     let fixed = 0xf << 76 | 0x3 << 62;
     let version_and_variant = 0x4 << 76 | 0x2 << 62;
     let hex = format!("{:032x}", bits & !fixed | version_and_variant);
@@ -145,6 +147,7 @@ fn mount_empty(directory: &Path) -> io::Result<()> {
     Ok(mount(tmpfs, directory, tmpfs, flags, None::<&str>)?)
 }
 
+/// Returns the source and the target of the bind mount that shows the domain name as the boot id.
 fn boot_id_bind(proc: &Path) -> io::Result<[CString; 2]> {
     Ok([
         c_path(&proc.join(DOMAIN_NAME))?,

@@ -1,7 +1,8 @@
 //! Receives the system calls that a seccomp filter has suspended, and replies to them.
 //!
-//! Before Linux 7.4, a signal can make a call fail with EINTR until it has been received. One
-//! thread therefore only receives, at a high priority, and another does whatever may take time:
+//! The *listener* is the file descriptor on which the kernel delivers those calls. Before Linux
+//! 7.4, a signal can make a call fail with EINTR until it has been received. One thread therefore
+//! only receives, at a high priority, and another does whatever may take time:
 //!
 //! ```text
 //!  node ── call ──▶ filter ──▶ receiving thread ──▶ queue ──▶ serving thread ── reply ──▶ node
@@ -183,7 +184,7 @@ fn take_notification(listener: &OwnedFd) -> Option<Syscall> {
 }
 
 /// Returns true if the call `id` has been received, and its caller still waits for the reply. If
-/// the kernel cannot report it, it is assumed to.
+/// the check fails for another reason, the caller is assumed to be waiting.
 pub(super) fn awaits_reply(listener: &OwnedFd, id: u64) -> bool {
     // SAFETY: the ioctl takes a pointer to an id, which is a live local and only read.
     let result = unsafe {

@@ -110,8 +110,9 @@ impl CallRule {
 /// else.
 pub(super) fn program(calls: &[CallRule], blocked: &[i64]) -> Vec<libc::sock_filter> {
     let fail_with_enosys = libc::SECCOMP_RET_ERRNO | libc::ENOSYS.unsigned_abs();
-    // Other architectures number their calls differently. Such a program may escape a disk fault,
-    // which is then not confirmed, but it must not escape a partition.
+    // A program for another architecture, such as a 32-bit one, numbers its calls differently, so
+    // the rules miss them. It may escape a disk fault, which is then reported as having had no
+    // effect. Escaping a partition would go unnoticed, so such a program is killed instead.
     let guards_network = calls.iter().any(|rule| rule.number == libc::SYS_connect);
     let on_other_architecture = if guards_network {
         libc::SECCOMP_RET_KILL_PROCESS
@@ -142,6 +143,7 @@ fn offset_of(index: u8) -> u32 {
     ARGUMENTS + 8 * u32::from(index)
 }
 
+/// Returns the length of a jump over the instructions `skipped`.
 fn distance(skipped: &[libc::sock_filter]) -> u8 {
     u8::try_from(skipped.len()).expect("a rule has few conditions")
 }
@@ -168,6 +170,7 @@ fn compare(value: u32, if_equal: u8, otherwise: u8) -> libc::sock_filter {
     }
 }
 
+/// Returns the instruction that ends the filter with `action`.
 fn finish(action: u32) -> libc::sock_filter {
     instruction(libc::BPF_RET | libc::BPF_K, action)
 }

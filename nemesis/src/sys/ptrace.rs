@@ -165,7 +165,8 @@ fn poll_stop(pid: Pid) -> Result<WaitStatus, Errno> {
 /// `ERESTARTNOHAND`: the result with which an interrupted call fails with EINTR if a signal handler
 /// runs, and otherwise starts over. The kernel converts it only if the thread has been interrupted.
 pub(crate) const RESTART_UNLESS_HANDLED: i32 = 514;
-/// `ERESTART_RESTARTBLOCK`: likewise, but the kernel resumes the call without a filter seeing it.
+/// `ERESTART_RESTARTBLOCK`: like [`RESTART_UNLESS_HANDLED`], except that the kernel resumes the
+/// call through `restart_syscall`, so that a seccomp filter does not see it again.
 const RESUME_UNLESS_HANDLED: i32 = 516;
 
 /// The time that interrupted threads get to stop. Each only needs to be scheduled once.
@@ -185,6 +186,7 @@ pub(crate) fn restart_calls(calls: &[Syscall]) -> io::Result<()> {
     })
 }
 
+/// Interrupts the thread of each of `calls`, and releases each as soon as it has stopped.
 fn interrupt_all(calls: &[Syscall]) -> io::Result<()> {
     let mut interrupted = Vec::new();
     let mut result = Ok(());
@@ -207,8 +209,10 @@ fn interrupt_all(calls: &[Syscall]) -> io::Result<()> {
     result
 }
 
-/// Lets `thread` repeat `call`, if it has stopped. Returns false if it has yet to stop.
+/// Detaches from `thread` if it has stopped, so that it repeats `call`. Returns false if it has yet
+/// to stop.
 fn release(thread: Pid, call: &Syscall) -> bool {
+    // Event 0 means that the thread stopped to receive a signal, which detaching must pass on.
     let undelivered = match poll_stop(thread) {
         Ok(WaitStatus::StillAlive) => return false,
         Ok(WaitStatus::PtraceEvent(_, signal, 0)) => Some(signal),
@@ -218,11 +222,15 @@ fn release(thread: Pid, call: &Syscall) -> bool {
     };
     // The following requests fail only if it has been killed in the meantime.
     if let Ok(mut registers) = ptrace::getregs(thread) {
+        // `orig_rax` is the number of the interrupted call, and `rax` is its result. A call that
+        // the kernel has resumed before has the number of `restart_syscall`.
         let number = registers.orig_rax.cast_signed();
         let args = [registers.rdi, registers.rsi, registers.rdx, registers.r10];
         let is_in_call =
             [call.number, libc::SYS_restart_syscall].contains(&number) && args == call.args[..4];
         let result = |errno: i32| i64::from(-errno).cast_unsigned();
+        // The kernel would resume the call internally, unseen by the seccomp filter. Change its
+        // result, so that the original call is issued again instead.
         if is_in_call && registers.rax == result(RESUME_UNLESS_HANDLED) {
             registers.orig_rax = call.number.cast_unsigned();
             registers.rax = result(RESTART_UNLESS_HANDLED);

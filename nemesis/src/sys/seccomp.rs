@@ -33,8 +33,9 @@ pub(crate) fn can_filter_calls() -> bool {
     AUDIT_ARCH.is_some()
 }
 
-/// The flags with which a process sends its listener. They mean nothing for a Unix socket. A filter
-/// must let this one call pass, because no thread can reply to it yet.
+/// The `sendmsg` flags with which a process sends its listener to the parent. They have no effect
+/// on a Unix socket, and serve only to identify this call. A filter must let it pass, because no
+/// thread can reply to it before the listener has arrived.
 pub(crate) const HANDOVER: SendFlags = SendFlags::CONFIRM.union(SendFlags::DONTROUTE);
 
 /// The system calls that replace the calling process's executable.
@@ -87,8 +88,11 @@ pub(crate) struct Filter {
 
 impl Filter {
     /// Prepares a filter that suspends `calls`, and starts a thread that passes its listener to
-    /// `serve`. A filter that `is_required` also fails the setup of io_uring, which would bypass
-    /// it. Any other is skipped in a process that already has a listener or cannot have one.
+    /// `serve`.
+    ///
+    /// If `is_required` is true, a failure to install the filter is an error, and the filter also
+    /// rejects the setup of io_uring, which would bypass it. Otherwise, a process that already has
+    /// a listener or cannot have one runs without the filter.
     pub(crate) fn new(
         calls: &[CallRule],
         is_required: bool,
