@@ -19,7 +19,11 @@
 //! | [`Recovery`] | the wait until every node serves again |
 //! | [`StepLog`] | the reports of outcomes |
 //!
-//! They all act on a [`Testbed`]: the cluster with its open faults, its service and its timing.
+//! They all act on a [`Testbed`], which is the cluster plus the engine's records about it.
+//!
+//! A *scenario* runs its steps once. An *episode* repeats them, and each repetition is a *round*. A
+//! step that cannot be completed is *missed*. A fault is *open* from its injection until the engine
+//! has seen it finish.
 
 mod aiming;
 mod cluster;
@@ -107,11 +111,12 @@ impl<'a> Engine<'a> {
     ///
     /// # Errors
     ///
-    /// Fails if it matches none, or if the run ends during the wait for a leader.
+    /// Fails if `nodes` matches no node, or if the run ends during the wait for a leader.
     pub fn look_up(&mut self, nodes: &Template) -> Result<Vec<Node>, Break> {
         self.resolver.preview_nodes(&mut self.testbed, nodes)
     }
 
+    /// Implements [`Self::run`]. Steps that begin after the time `cutoff` are missed.
     fn run_until(
         &mut self,
         source: &mut dyn StepSource,
@@ -213,13 +218,16 @@ impl<'a> Engine<'a> {
 
     fn wait(&mut self, condition: &Condition, limit: WaitLimit) -> Outcome {
         let testbed = &mut self.testbed;
+        // A timeout with `within` ends the scenario or round, so it must not be due to old
+        // statuses.
         let watch = if matches!(limit, WaitLimit::Within(_)) {
             Watch::start_strictly(condition, testbed, &mut self.resolver, self.strategy)?
         } else {
             Watch::start(condition, testbed, &mut self.resolver, self.strategy)?
         };
 
-        // If nothing prevents any node from serving, this wait demands a full recovery.
+        // If no fault or held workload keeps a node from serving, then `wait serves` without a time
+        // limit waits for a full recovery, and halts the run if there is none.
         let awaits_service = matches!(condition, Condition::Serves(_));
         if awaits_service && limit == WaitLimit::System && testbed.is_undisturbed() {
             self.recovery.wait(testbed)?;
@@ -268,7 +276,7 @@ impl Engine<'_> {
     /// unless it is in the setup, round 0, on which all others depend.
     ///
     /// A round with a `cutoff` is optional. It misses the first step that begins after that time,
-    /// or after steering has proved futile.
+    /// or after the system's elections have proved impossible to steer.
     pub(crate) fn play_round(
         &mut self,
         number: usize,
@@ -283,6 +291,7 @@ impl Engine<'_> {
 
         match self.run_until(source, cutoff) {
             None | Some(Ok(_) | Err(Break::Failed(_))) => {
+                // All steps ran. The round lasts until its faults with a `for` time have ended.
                 let timed = self.testbed.faults.ids(|open| open.is_timed);
                 self.testbed.await_finished(&timed)
             }
@@ -297,7 +306,8 @@ impl Engine<'_> {
         }
     }
 
-    /// Waits for a write, if rounds have left faults open under which the cluster must serve.
+    /// Waits for a successful write, if rounds have left faults open that the cluster should
+    /// tolerate. Healing them first would hide an outage.
     pub(crate) fn await_service_under_open_faults(&mut self) -> StepResult {
         if !self.testbed.faults.iter().any(OpenFault::is_from_round) {
             return Ok(());
@@ -318,9 +328,9 @@ impl Engine<'_> {
         }
     }
 
-    /// Clears all names, heals all faults and waits until every node serves, so that a later
-    /// election cannot hide a node that fails to rejoin. Does not wait if the episode's `outage`
-    /// ends the run.
+    /// Clears the names of `let`, heals all faults and waits until every node serves, so that a
+    /// later election cannot hide a node that fails to rejoin. `outage` is the period without
+    /// service that ended the episode, if any. If it also ends the run, no recovery is awaited.
     pub(crate) fn finish_episode(&mut self, outage: Option<&Outage>) -> StepResult {
         let testbed = &mut self.testbed;
         self.resolver.clear_names();

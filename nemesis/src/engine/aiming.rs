@@ -1,4 +1,5 @@
-//! Executes `write`, `flood` and `read`, which aim operations at chosen nodes.
+//! Executes `write`, `flood` and `read`. These steps *aim* operations: they make clients send
+//! specific operations to chosen nodes, outside the regular workload.
 
 use std::time::Duration;
 
@@ -33,7 +34,8 @@ pub(super) fn aim(
         .poller
         .until_deadline(time_to_send, |cluster| cluster.aimed().unsent == 0)?;
 
-    // A node that cannot reach the others responds immediately or not at all.
+    // Wait for the responses. A node whose messages are all held back cannot consult the others, so
+    // it responds immediately or not at all, and a short wait is enough.
     let time_to_respond = if nodes.iter().all(|node| is_gated_off(testbed, *node)) {
         testbed.timing.reply_time() / 2
     } else {
@@ -44,11 +46,12 @@ pub(super) fn aim(
         .for_at_most(time_to_respond, |cluster| cluster.aimed().pending == 0)?;
     let progress = testbed.cluster().aimed();
 
-    // Cancel the unsent operations, which would otherwise be sent during a later step.
+    // Aiming at no nodes cancels the unsent operations, which would otherwise be sent during a
+    // later step.
     testbed.cluster_mut().aim(operations, &[]);
     testbed.poller.note_action();
 
-    // A flood consists of as many writes as the clients could send in time.
+    // Unsent operations fail the step, except in a flood, which sends only as many as it can.
     if progress.unsent > 0 && !matches!(operations, Operations::Flood(_)) {
         let unsent = counted(progress.unsent, "operation");
         return Err(Break::Failed(format!(
@@ -64,7 +67,7 @@ pub(super) fn aim(
     ))
 }
 
-/// Returns true if gates hold everything that `node` sends to other nodes.
+/// Returns true if `gate` faults hold back everything that `node` sends to other nodes.
 fn is_gated_off(testbed: &Testbed<'_>, node: Node) -> bool {
     let all = Node::first(testbed.model().topology.count());
     let mut others = all.filter(|other| *other != node);

@@ -1,4 +1,9 @@
 //! The cluster under test, as the engine sees it.
+//!
+//! A *status* is a node's own report of its state, such as its term. It is *fresh* if it was polled
+//! since the faults last changed or new statuses were requested. An *edge* is one direction of a
+//! link. A *gate* is a fault that closes edges: it holds their messages back until a step releases
+//! them.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -63,7 +68,8 @@ pub trait Cluster: DeadlineClock {
         Vec::new()
     }
 
-    /// Returns true if the run ends at `outage`. Heals then no longer wait for the cluster's help.
+    /// Returns true if the run ends at `outage`, without waiting for a recovery. Heals that need a
+    /// working cluster then stop waiting for it.
     fn abandon_at(&mut self, _outage: &Outage) -> bool {
         false
     }
@@ -78,7 +84,7 @@ pub trait Cluster: DeadlineClock {
         false
     }
 
-    /// Sends that command once. Returns true if the node accepted it.
+    /// Sends `node` the command to start an election. Returns true if the node accepted it.
     fn order_campaign(&mut self, _node: Node) -> bool {
         false
     }
@@ -88,7 +94,8 @@ pub trait Cluster: DeadlineClock {
         None
     }
 
-    /// Makes the clients of `nodes` send `operations`, instead of any that they have not sent.
+    /// Aims operations: makes the clients of `nodes` send `operations`, outside the regular
+    /// workload. Cancels the operations of the previous call that are still unsent.
     fn aim(&mut self, _operations: Operations, _nodes: &[Node]) {}
 
     /// Returns the state of the operations of the last call of [`Cluster::aim`].
@@ -113,7 +120,8 @@ pub trait Cluster: DeadlineClock {
 
 /// The queries that the engine derives from the methods of the trait.
 impl dyn Cluster + '_ {
-    /// Returns true if the cluster has been able to work for `limit` since `start_ns`.
+    /// Returns true if `limit` has passed since `start_ns` on the clock for deadlines, which slows
+    /// down while the machine is busy.
     pub(super) fn is_overdue(&self, start_ns: u64, limit: Duration) -> bool {
         Deadline::new(start_ns, limit).has_passed(self)
     }
@@ -191,7 +199,7 @@ impl NextMessage {
     }
 }
 
-/// The numbers of aimed operations in each state.
+/// The progress of the operations of a `write`, `flood` or `read` step, as a count per state.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct AimedProgress {
     /// Those that wait for a free client.
@@ -204,16 +212,16 @@ pub struct AimedProgress {
     pub failed: usize,
 }
 
-/// The current step's need for the clients' answers.
+/// The current step's need for responses to client operations. Clients adapt their rate to it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Answers {
-    /// It does not wait for any.
+    /// The step waits for no response.
     Unneeded,
-    /// It waits for some. Clients may still slow down if the faults last for very long.
+    /// The step waits for responses. Clients may still slow down if the faults last very long.
     Wanted,
-    /// It waits for some from every shard.
+    /// The step waits for a response from every shard.
     FromEveryShard,
-    /// It counts them against a time limit, so clients must not slow down.
+    /// The step counts responses against a time limit, so clients must not slow down.
     Timed,
 }
 

@@ -42,8 +42,9 @@ pub(super) fn total_delay<'a>(faults: impl IntoIterator<Item = &'a FaultSpec>) -
     faults.into_iter().filter_map(delay).sum()
 }
 
-/// Returns true if `fault` gives no node a reason to stop serving. Packets may be delayed by
-/// `delay_max`.
+/// Returns true if `fault` gives no node a reason to stop serving. That holds for packet delays of
+/// at most `delay_max`, and for admin commands, except for a leadership transfer that first
+/// isolates the leader.
 pub(super) fn is_harmless(fault: &FaultSpec, delay_max: Duration) -> bool {
     match &fault.action {
         ActionSpec::Packets(_) => fault.only_delays() && total_delay([fault]) <= delay_max,
@@ -70,7 +71,8 @@ pub(super) fn must_serve(
         return false;
     }
 
-    // Collect the nodes and links that the faults remove. Any other harm excuses the cluster.
+    // Collect the nodes (`down`) and links (`cut`) that the faults remove. Under any other kind of
+    // harmful fault, the cluster need not serve.
     let mut harmful = Vec::from_iter(active);
     harmful.retain(|active| !is_harmless(active.fault, limits.delay_max));
     let mut cut = BTreeSet::<Edge>::new();
@@ -85,8 +87,8 @@ pub(super) fn must_serve(
             (action, _) if action.may_block_any_majority() => return false,
             (_, Partition) => cut.extend(edges),
             (_, Kill | Pause | PowerLoss | Stop) => down.extend(nodes),
-            // The quorums are those of the original members, so they do not describe a changed
-            // cluster with further faults.
+            // A membership change must be the only harmful fault, because the topology describes
+            // the quorums of the original members, and not what the changed cluster tolerates.
             (ActionSpec::Member(change), _)
                 if harmful.len() == 1 && change.asked == CommandTarget::Leader =>
             {
@@ -97,7 +99,9 @@ pub(super) fn must_serve(
                     return false;
                 }
 
-                // The nodes of a change at an isolated leader are those of its partition.
+                // The nodes that the change names or affects need not serve their clients. A change
+                // at an isolated leader is an exception: it has edges, and its `nodes` are those of
+                // that partition, not those that join or leave.
                 let is_partition = !edges.is_empty();
                 with_clients.retain(|node| {
                     !named.contains(node) && (is_partition || !nodes.contains(node))
@@ -107,13 +111,15 @@ pub(super) fn must_serve(
         }
     }
 
-    // A client may have to follow a redirect to any node.
+    // A client may have to follow a redirect to any node, so any cut link of the clients can
+    // prevent service.
     let involves_clients = |edge: &Edge| [edge.from, edge.to].contains(&Endpoint::Clients);
     if cut.iter().any(involves_clients) {
         return false;
     }
 
     let up = Vec::from_iter(Node::first(topology.count()).filter(|node| !down.contains(node)));
+    // A partition is clean if it has separate sides, unlike a bridge, a ring or a one-way cut.
     let is_clean = is_clean(&up, &cut);
     if limits.demand == Demand::CleanPartitions && !is_clean {
         return false;
@@ -147,8 +153,8 @@ fn keeps_quorum(topology: &Topology, changing: &BTreeSet<Node>, down: &BTreeSet<
     are_all_staying_up || (has_majority(&members) && has_majority(&staying))
 }
 
-/// Returns true if enough of the nodes `up` all reach each other. A node that alone reaches a
-/// quorum cannot win an election if its log is too old.
+/// Returns true if a quorum of the nodes `up` all reach each other. It is not enough that one node
+/// reaches a quorum, because that node's log may be too old to win an election.
 fn has_connected_quorum(
     topology: &Topology,
     up: &[Node],

@@ -1,4 +1,7 @@
 //! Executes `gate`, `release` and `drop`, which hold, deliver and discard single messages.
+//!
+//! A *gate* is a fault that closes links. A closed link holds its messages back instead of losing
+//! them. An *edge* is one direction of a link.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -49,6 +52,7 @@ impl CurrentGate {
 pub(super) fn close_gate(testbed: &mut Testbed<'_>, gate: FaultSpec) -> StepResult<u32> {
     let id = testbed.start_fault(gate);
 
+    // The fault's status lists its edges only once they are closed.
     let is_closed = |cluster: &dyn Cluster| !cluster.fault(id).edges.is_empty();
     testbed.poller.until_deadline(ACTION_TIMEOUT, |cluster| {
         is_closed(cluster) || cluster.is_settled(id)
@@ -77,7 +81,8 @@ impl ClosedLinks {
             unreachable!("the notation begins with `gate`");
         };
 
-        // The links now list their nodes, so they need neither a leader nor a seed.
+        // The resolver has replaced all placeholders by nodes, so `edges` needs no leader (`None`),
+        // and its seed (0) has no effect.
         let count = testbed.model().topology.count();
         let edges: BTreeSet<Edge> = gate
             .links
@@ -127,6 +132,8 @@ impl ClosedLinks {
     /// Returns the number of delivered messages.
     fn deliver(&self, testbed: &mut Testbed<'_>, limit: usize) -> StepResult<usize> {
         let cluster = testbed.cluster();
+        // Each edge that delivers something may cause a reply in the opposite direction. Watch for
+        // those before the release, so that no reply is overlooked.
         let mut replies = Vec::new();
         for edge in &self.edges {
             if cluster.messages_held(&[*edge].into()) > 0 {

@@ -1,4 +1,7 @@
 //! Keeps track of the faults that steps have injected, and of the rounds to which they belong.
+//!
+//! A fault is *open* from its injection until the engine has seen it finish. A *round* is one
+//! repetition of an episode's steps.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -43,7 +46,8 @@ pub(super) struct OpenFault {
     round: usize,
     /// Whether it heals automatically.
     pub(super) is_timed: bool,
-    /// Whether it is a proposal that is being undone, which the cluster must do while it serves.
+    /// Whether it is a proposed membership change (`propose`) whose heal has begun. The cluster
+    /// must keep serving while it restores its members.
     pub(super) is_being_undone: bool,
 }
 
@@ -137,7 +141,8 @@ impl OpenFaults {
         let mut has_change = false;
         for open in self.open.iter_mut().filter(|open| ids.contains(&open.id)) {
             if let ActionSpec::Member(change) = &mut open.fault.action {
-                // Healing reconnects an isolated leader immediately.
+                // The change may have been sent to an isolated leader. Healing reconnects that node
+                // immediately, so from now on it counts as an ordinary change.
                 change.asked = CommandTarget::Leader;
                 has_change = true;
             } else if open.fault.is_proposal() {
@@ -168,6 +173,7 @@ impl OpenFaults {
     pub(super) fn selected_by(&self, heal: &Heal) -> Vec<u32> {
         let is_in_round = self.round != SETUP_ROUND;
         match heal {
+            // The faults of an episode's setup last for the whole episode, so a round keeps them.
             Heal::All if is_in_round => self.ids(OpenFault::is_from_round),
             Heal::All => self.ids(|_| true),
             Heal::Named(name) if name == EARLIER && is_in_round => {

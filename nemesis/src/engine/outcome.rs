@@ -1,24 +1,30 @@
 //! The outcomes of steps and rounds. The engine records them for the harness's checks.
+//!
+//! A *round* is one repetition of an episode's steps, and tries to bring the cluster into one
+//! dangerous situation. A *control* is a step that directs single messages, operations or an
+//! election, such as `release`, `write` or `elect`.
 
 use serde::{Deserialize, Serialize};
 
 use crate::step::Step;
 
-/// The outcome of a step. If it was met, this is a description of what it observed.
+/// The outcome of a step: a description of what the step observed, or why it did not succeed.
 pub type Outcome = Result<String, Break>;
 
 /// The result of a part of a step.
 pub(super) type StepResult<T = ()> = Result<T, Break>;
 
-/// The reason why a step was not met.
+/// The reason why a step did not succeed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Break {
-    /// Its expectation did not hold, or its control fell short, as in an election that was not won.
-    /// The next step can follow.
+    /// The condition of an `expect` did not hold, or a control did not have its full effect, as
+    /// when the candidate of `elect` loses. The next step can follow.
     Failed(String),
-    /// It timed out or could not be performed, as the message explains.
+    /// The step timed out or could not be performed, as the message explains. This ends its
+    /// scenario or round.
     Missed(String),
-    /// The cluster had to serve meanwhile, and did not.
+    /// While the step waited, the cluster answered no write, although it should have tolerated the
+    /// active faults.
     Outage(Outage),
     /// The run cannot continue.
     Halt(Halt),
@@ -56,44 +62,49 @@ pub enum StepStatus {
 /// One round of an episode.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RoundRecord {
-    /// The time of its first fault.
+    /// The time of the round's first fault, or 0 if it had none.
     pub start_ns: u64,
     /// The time at which its last step ended.
     pub end_ns: u64,
     /// The ids of the faults that it injected.
     pub faults: Vec<u32>,
-    /// Whether it missed an `expect` or a wait with `within`, and so did not reach its situation.
+    /// Whether the round missed an `expect` or a `wait` with `within`. Those steps verify that the
+    /// intended situation was reached, so an incomplete round may not have tested it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_incomplete: bool,
-    /// The results of its `elect` steps, except for those during a membership change.
+    /// The results of the round's `elect` steps. Elections during a membership change are left out,
+    /// because it is then unknown which nodes can win. So are those of a node that already led.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub elections: Vec<ElectionResult>,
-    /// The outcomes of its exact controls, and of any step that it missed.
+    /// The outcomes of the round's controls and missed steps. They explain what happened, and do
+    /// not affect the verdict.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub steps: Vec<StepEvent>,
-    /// Its steps, if they were generated during the run. The run's plan stores them.
+    /// The round's steps, if they were generated during the run. The run's plan stores them.
     #[serde(skip)]
     pub generated: Vec<Step>,
 }
 
-/// The end of a steered election.
+/// The result of an election that a step has steered toward a chosen candidate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ElectionResult {
-    /// The intended node won.
+    /// The candidate won.
     Won,
-    /// Its log did not allow that: it was behind, or its voters denied their vote twice.
+    /// The voters rejected the candidate, as they should if its log is too old. Either a voter
+    /// reported a longer log, or the candidate was denied their votes in two attempts.
     Refused,
-    /// The steering failed.
+    /// The time for steering ran out before the candidate had won or been rejected.
     Lost,
 }
 
 /// A period in which no write was answered, although the remaining nodes should have served.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Outage {
-    /// The time at which the wait began.
+    /// The time from which the engine waited in vain for a write.
     pub start_ns: u64,
-    /// The time at which the recovery bound had passed.
+    /// The time at which the wait exceeded the recovery bound, which is the longest time that the
+    /// cluster may take to serve again.
     pub end_ns: u64,
     /// The ids of the faults that were active.
     pub faults: Vec<u32>,
@@ -105,8 +116,8 @@ pub struct Outage {
 pub enum Halt {
     /// The run was stopped, or its time was up.
     Stopped,
-    /// The run ended while the cluster had to serve, and did not. That had lasted for an election
-    /// timeout, but not yet long enough to be an outage.
+    /// The run ended while the cluster answered no writes, although it should have. The silence had
+    /// lasted for an election timeout, but not yet long enough to be an outage.
     Silent,
     /// A fault could not be healed.
     Unhealed,

@@ -3,6 +3,9 @@
 //! There are two kinds of time limit. [`Poller::for_at_most`] counts real time, as the nodes'
 //! timers do. [`Poller::until_deadline`] counts only the time in which the cluster was able to
 //! work, so a busy machine cannot cause its timeout.
+//!
+//! A *status* is a node's own report of its state. It is *fresh* if it was polled since the faults
+//! last changed or new statuses were requested.
 
 use std::time::Duration;
 
@@ -110,7 +113,8 @@ impl<'a> Poller<'a> {
         self.expire_statuses();
     }
 
-    /// Waits for an observation that shows the previous step's action, if that must be visible.
+    /// Prepares for a step. If statuses must always be fresh, and the previous step changed the
+    /// cluster, waits for an observation from after that change.
     pub(super) fn begin_step(&mut self) -> StepResult {
         let has_previous_acted = std::mem::take(&mut self.has_acted);
         if has_previous_acted && self.freshness == Freshness::Always {

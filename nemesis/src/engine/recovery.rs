@@ -1,4 +1,5 @@
-//! Waits until every node serves again after the faults have been healed.
+//! Waits until every node serves again after the faults have been healed. The time limit for that
+//! is the *recovery bound*.
 
 use std::time::Duration;
 
@@ -32,12 +33,14 @@ impl Recovery {
             return Ok(());
         }
 
+        // `revive` restarts the nodes that a fault made exit, and returns false if one has crashed.
         let has_crash = !testbed.cluster_mut().revive();
         if has_crash {
             return unrecovered;
         }
 
-        // A backward step of its clock delays a node's timers, until the node is restarted.
+        // Healing a clock fault can set a node's clock back, which delays its timers until it
+        // restarts. Such nodes are restarted, and the cluster gets a second chance.
         let delayed_nodes = testbed.cluster_mut().stepped_back(start_ns);
         if delayed_nodes.is_empty() {
             return unrecovered;
@@ -53,8 +56,8 @@ impl Recovery {
         Ok(())
     }
 
-    /// Waits until the cluster has recovered, and no acknowledged write depends on a single disk;
-    /// see [`crate::planner::atlas`].
+    /// Waits until the cluster has recovered, and then gives all nodes some time to apply the log.
+    /// A fault can then damage one disk without destroying the only copy of an acknowledged write.
     pub(super) fn await_catch_up(&mut self, testbed: &mut Testbed<'_>) -> StepResult {
         self.wait(testbed)?;
 

@@ -106,6 +106,8 @@ impl<'a> Resolver<'a> {
         let faulty_nodes = nodes_with_harmful_faults(testbed);
         let strategy = self.strategy;
 
+        // The strategy calls the closure until it returns true or the time is up. Each call tries
+        // `fill` with the current leaders, and leaves its outcome in `result`.
         let mut result = Err(Unbound::NoLeader);
         strategy.await_leaders(testbed, &mut |cluster, wanted| {
             let leaders = match wanted {
@@ -145,6 +147,7 @@ impl<'a> Resolver<'a> {
         let mut leaders = cluster.observe_with_status().leaders;
 
         for group in topology.groups() {
+            // No substitute is needed if the leader is reported, or is a fixed primary.
             if topology.reports_leader(group) || topology.primary.is_some() {
                 continue;
             }
@@ -155,6 +158,7 @@ impl<'a> Resolver<'a> {
                 members.retain(|node| !faulty_nodes.contains(node));
             }
             if let Some(chosen) = members.choose(&mut self.rng) {
+                // A substitute from earlier in the round takes precedence over the new choice.
                 let substitute = self.substitute_leaders.entry(group).or_insert(*chosen);
                 leaders.push(*substitute);
             }

@@ -1,8 +1,9 @@
 //! Waits at the pace of the system, and detects outages.
 //!
-//! A cluster *must serve* if the active faults leave it enough connected nodes to answer writes.
-//! While it must serve and does not, a wait continues until the recovery bound, and then reports
-//! an outage. Otherwise the wait gives up after a few elections.
+//! A cluster *must serve* if the active faults leave it enough connected nodes to answer writes. A
+//! *silence* is a time in which it must serve and does not. A silence that reaches the target's
+//! time limit, the *recovery bound*, is an *outage*. A wait without a silence gives up after the
+//! time of a few elections.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -80,8 +81,9 @@ impl<'a> ServiceMonitor<'a> {
         let down = nodes_without_process(cluster);
         let active = active_faults(cluster, faults);
 
-        // The quorums are those of the original members. While a proposal is being undone, they
-        // do not show whether the cluster tolerates another fault.
+        // The topology describes the quorums of the original members. While a proposed membership
+        // change is being undone, the members differ, so it is unknown whether the cluster
+        // tolerates another fault.
         let is_undoing = faults.iter().any(|open| open.is_being_undone);
         let is_harmful = |active: &ActiveFault<'_>| !is_harmless(active.fault, limits.delay_max);
         if is_undoing && active.iter().any(is_harmful) {
@@ -110,6 +112,7 @@ impl<'a> ServiceMonitor<'a> {
         while !is_done(poller.cluster()) {
             let cluster = poller.cluster();
             let has_served = cluster.total_successes() > successes_before;
+            // If the cluster serves or need not serve, the only question is when to give up.
             if has_served || !self.must_serve(cluster, faults) {
                 let may_serve_soon = !has_served && faults.has_active_timed_fault(cluster);
                 if self.should_give_up(cluster, start_ns, give_up_time, may_serve_soon) {
@@ -137,6 +140,8 @@ impl<'a> ServiceMonitor<'a> {
     }
 
     /// Returns true if a wait that began at `start_ns`, and cannot be an outage, should end.
+    /// `may_serve_soon` means that a fault is about to heal automatically, which is worth waiting
+    /// for, up to the election timeout.
     fn should_give_up(
         &self,
         cluster: &dyn Cluster,
@@ -157,8 +162,9 @@ impl<'a> ServiceMonitor<'a> {
     /// Returns true if the cluster has been silent for the recovery bound.
     fn is_outage(&self, cluster: &dyn Cluster, silent_since_ns: u64) -> bool {
         let limits = &self.settings.limits;
-        // A busy machine extends the bound only if an outage is a violation. Otherwise a few
-        // outages would use up the time of the run.
+        // If an outage is a violation, it must not be due to a busy machine, so the bound is
+        // measured on the clock for deadlines, which slows down under load. Otherwise it is real
+        // time, because a few extended waits would use up the time of the run.
         if limits.is_service_promised {
             cluster.is_overdue(silent_since_ns, limits.recovery_bound)
         } else {

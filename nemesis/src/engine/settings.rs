@@ -33,17 +33,17 @@ impl EngineSettings {
     }
 }
 
-/// The ways in which scenarios and episodes execute the same steps differently. Each field is read
-/// by one type.
+/// The ways in which scenarios and episodes execute the same steps differently. A scenario runs its
+/// steps once, whereas an episode repeats them in many rounds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Policy {
     /// The operations that `ok`, `no ok` and `serves` count. The cluster applies this.
     pub successes: Successes,
-    /// Selects the engine's `WaitStrategy`.
+    /// The rule for when a step is complete, which selects the engine's `WaitStrategy`.
     pub(super) waits: Waits,
-    /// Configures the `Poller`.
+    /// The rule for when the `Poller` requests new statuses.
     pub(super) freshness: Freshness,
-    /// Configures the `StepLog`.
+    /// The steps that the `StepLog` reports for the verdict.
     pub(super) checked_steps: CheckedSteps,
 }
 
@@ -64,7 +64,7 @@ impl Policy {
     };
 }
 
-/// The operations that conditions count.
+/// The operations that count as successes for conditions such as `ok 5`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Successes {
     /// All that succeed.
@@ -107,11 +107,13 @@ pub struct Limits {
     pub election_timeout: Duration,
     /// The timeout of a request, which sets the pace of a system that has no elections.
     pub request_timeout: Duration,
-    /// The time within which a cluster that must serve has to answer a write.
+    /// The time within which the cluster has to answer a write if it *must serve*, which means that
+    /// the active faults leave it enough connected nodes.
     pub recovery_bound: Duration,
     /// The partitions under which the cluster must serve.
     pub demand: Demand,
-    /// Whether the target guarantees that service, so that an outage is a violation.
+    /// Whether the target guarantees to serve under the faults that it tolerates. Exceeding
+    /// `recovery_bound` is then a violation.
     pub is_service_promised: bool,
     /// The longest packet delay under which the cluster must serve.
     pub delay_max: Duration,
@@ -126,7 +128,8 @@ impl Limits {
     }
 }
 
-/// The partitions under which a target promises service from the nodes that its roles need.
+/// The kinds of partition under which a target must serve, provided that enough nodes remain
+/// connected.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Demand {

@@ -1,10 +1,10 @@
 //! Executes `campaign` and `elect`, which steer an election toward a chosen candidate.
 //!
-//! All links of the group are closed meanwhile. An *attempt* makes the candidate request votes
-//! (`candidacy`), and then delivers the held messages between it and its voters in turn
-//! (`exchange`). The candidate always goes first, so a voter whose own timer has expired can split
-//! the vote, but cannot win. Nothing here counts messages, so it does not matter whether the system
-//! has a pre-vote.
+//! Meanwhile, all links of the candidate's replication group are *closed*: a `gate` fault holds
+//! their messages back. An *attempt* makes the candidate request votes (`candidacy`), and then
+//! delivers the held messages between it and its voters in turn (`exchange`). The candidate always
+//! goes first, so a voter whose own timer has expired can split the vote, but cannot win. Nothing
+//! here counts messages, so it does not matter whether the system has a pre-vote.
 
 mod ballot;
 mod candidacy;
@@ -27,7 +27,8 @@ use crate::{fault::FaultKind, node::Node, step::Goal, text::spaced};
 
 /// The time after which no further attempt begins, as a multiple of an attempt's expected length.
 const ATTEMPTS_MAX: u32 = 8;
-/// That limit for a candidate whose log is behind. It should lose, but must get to try.
+/// Replaces [`ATTEMPTS_MAX`] if a voter has a longer log than the candidate. Such a candidate
+/// should lose, but it gets to try, because a faulty system may elect it.
 const ATTEMPTS_MAX_IF_BEHIND: u32 = 2;
 
 /// The steering of elections, and its results so far.
@@ -60,13 +61,15 @@ impl<'a> Steering<'a> {
         self.experience.is_futile()
     }
 
-    /// Steers an election until the goal of `ballot`. Afterward the gates are as they were.
+    /// Steers an election until the candidate of `ballot` has requested votes or won, whichever is
+    /// the step's goal. Afterward the gates are as they were.
     pub(super) fn steer(&mut self, testbed: &mut Testbed<'_>, ballot: &Ballot) -> Outcome {
         // The candidate's last claim to leadership may be from before a crash, so it is rechecked.
         let was_leading =
             ballot.last_state(testbed.cluster()).has_won() && ballot.poll_state(testbed)?.has_won();
 
-        // The gate and the pauses of this step are healed even if it is missed.
+        // The gate and the pauses of this step get higher ids than this one. They are healed before
+        // an error is returned, so that a missed step leaves none behind.
         let last_earlier_fault = testbed.faults.last_id();
         let result = freeze_group(testbed, ballot).and_then(|()| self.attempt(testbed, ballot));
         testbed.heal_faults(&testbed.faults.ids(|open| open.id > last_earlier_fault))?;
@@ -76,7 +79,8 @@ impl<'a> Steering<'a> {
         if result == ElectionResult::Lost {
             self.experience.note_loss();
         }
-        // While the members may differ, it is unknown which nodes can win.
+        // Record the result only if it shows how well steering works. It does not if the candidate
+        // already led, or during a membership change, when it is unknown which nodes can win.
         let mut faults = testbed.faults.iter();
         let are_members_changed = faults.any(|open| open.fault.class() == FaultKind::Membership);
         if ballot.goal == Goal::Won && !are_members_changed && !was_leading {
@@ -123,7 +127,8 @@ impl<'a> Steering<'a> {
                 return Ok(result);
             }
 
-            // Later steps count on this node too, and it stays down until the episode ends.
+            // A node that has exited stays down until the episode ends, and later steps rely on it
+            // too, so further attempts are pointless.
             if let Some(node) = exited_participant(testbed, ballot) {
                 return Err(Break::Missed(format!("{node} has exited; see its log")));
             }
@@ -154,7 +159,8 @@ impl<'a> Steering<'a> {
     }
 }
 
-/// Closes all links of the group, and pauses the bystanders.
+/// Closes all links of the group, and pauses the bystanders: the nodes that are neither the
+/// candidate nor a voter.
 fn freeze_group(testbed: &mut Testbed<'_>, ballot: &Ballot) -> StepResult {
     let is_closed = |edge| testbed.cluster().is_closed(edge);
     if !ballot.group_edges().into_iter().all(is_closed) {
@@ -177,6 +183,7 @@ fn freeze_group(testbed: &mut Testbed<'_>, ballot: &Ballot) -> StepResult {
 /// Returns a candidate or voter that has no process, although no open fault explains that.
 fn exited_participant(testbed: &Testbed<'_>, ballot: &Ballot) -> Option<Node> {
     use FaultKind::{Admin, Clock, Packet, Partition, Pause, SlowCpu};
+    // Faults of these kinds never end a process, so they do not explain an exit.
     let nonfatal = [Admin, Clock, Packet, Partition, Pause, SlowCpu];
     let cluster = testbed.cluster();
     let may_have_exited: Vec<Node> = testbed

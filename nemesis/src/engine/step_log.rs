@@ -1,4 +1,8 @@
-//! Reports the outcomes of steps, either for the verdict or in the record of their round.
+//! Reports the outcomes of steps.
+//!
+//! A step is *checked* if its outcome affects the verdict: every step of a scenario, and each
+//! `expect` of an episode. Its events go to the cluster's log. Of the other steps, only notable
+//! outcomes are kept, in the record of the current round (one repetition of an episode's steps).
 
 use super::{
     cluster::Cluster,
@@ -39,8 +43,9 @@ impl StepLog {
         self.is_round_incomplete
     }
 
-    /// Returns the final outcome of `step`. If a checked step fails to have its effect, it is
-    /// missed, because the following steps rely on that. Only an expectation can just fail.
+    /// Returns the final outcome of `step`. A checked step that failed becomes a missed one, which
+    /// ends the scenario, because the following steps rely on its effect. A failed `expect` is left
+    /// as it is, because it is a finding about the target.
     pub(super) fn classify(&self, step: &Step, outcome: Outcome) -> Outcome {
         let is_expectation = matches!(step, Step::Expect { .. });
         match outcome {
@@ -114,7 +119,7 @@ impl StepLog {
     }
 }
 
-/// Returns true if a round that misses `step` has not reached its situation.
+/// Returns true if `step` verifies that its round has reached the intended situation.
 fn is_essential(step: &Step) -> bool {
     match step {
         Step::Expect { .. } => true,

@@ -1,6 +1,7 @@
 //! The two strategies by which steps wait: [`Verified`] in scenarios, [`Adaptive`] in episodes.
 //!
-//! `docs/steps.md` compares them step by step.
+//! A scenario runs once, so each step waits for evidence of its effect. An episode repeats its
+//! steps, so each waits only as long as the system usually needs. `docs/steps.md` has the details.
 
 mod adaptive;
 mod verified;
@@ -54,7 +55,8 @@ pub(super) trait WaitStrategy {
     fn nodes_to_watch(&self, limits: &Limits, condition: &Condition, named: Vec<Node>)
     -> Vec<Node>;
 
-    /// Fails if a timeout of `condition` on `nodes` would show nothing about the target.
+    /// Fails if `condition` on `nodes` could time out through no fault of the target, for example
+    /// because it counts operations and no client uses these nodes.
     fn check_watchable(&self, limits: &Limits, condition: &Condition, nodes: &[Node])
     -> StepResult;
 
@@ -82,6 +84,6 @@ pub(super) enum Leaders {
 pub(super) struct SteeringBudget {
     /// The expected length of one attempt.
     pub(super) attempt: Duration,
-    /// The deadline before which the election does not count as lost, after any number of attempts.
+    /// The time that must pass before the election counts as lost, however many attempts failed.
     pub(super) minimum: Duration,
 }

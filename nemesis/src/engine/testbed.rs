@@ -1,6 +1,8 @@
-//! The cluster as steps act on it: together with its open faults, its service and its timing.
+//! The cluster, together with the engine's records about it: the faults that steps have injected,
+//! whether clients are being served, and how long elections take.
 //!
-//! Each of those parts has its own type. This file has the actions that must update several.
+//! Each record has its own type. This file has the actions that must update several of them. A
+//! fault is *settled* once its effect has been confirmed, or it has finished without that.
 
 use std::time::Duration;
 
@@ -78,7 +80,8 @@ impl<'a> Testbed<'a> {
         Ok(())
     }
 
-    /// Waits until the fault `id` is settled. Returns false if the deadline `limit` passes first.
+    /// Waits until the fault `id` is settled. Returns false if `limit` passes first on the clock
+    /// for deadlines, which slows down while the machine is busy.
     pub(super) fn await_settled(&mut self, id: u32, limit: Duration) -> StepResult<bool> {
         self.poller
             .until_deadline(limit, |cluster| cluster.is_settled(id))
@@ -110,7 +113,7 @@ impl<'a> Testbed<'a> {
         self.service.note_fault_change(self.poller.cluster());
     }
 
-    /// Returns true if the cluster must answer writes under the current faults.
+    /// Returns true if the current faults leave enough connected nodes to answer writes.
     pub(super) fn must_serve(&self) -> bool {
         self.service.must_serve(self.cluster(), &self.faults)
     }

@@ -9,9 +9,11 @@ use crate::step::StepTime;
 const ELECTION_MIN: Duration = Duration::from_millis(100);
 /// The number of election times after which a wait gives up on a cluster that need not serve.
 const ELECTIONS_UNTIL_GIVING_UP: u32 = 3;
-/// The number of replies that fit into an election. Raft needs an order of magnitude between them.
+/// The assumed ratio of an election's length to a message's round trip. Raft requires elections to
+/// be an order of magnitude slower than messages.
 const REPLIES_PER_ELECTION: u32 = 10;
-/// The number of replies that fit into a request's timeout. A quorum write takes several.
+/// The assumed ratio of a request's timeout to a message's round trip, in a system without a
+/// leader. It is large because a quorum write takes several round trips.
 const REPLIES_PER_REQUEST: u32 = 50;
 
 /// The typical times of the system under test. They are real times, because the nodes' timers keep
@@ -44,7 +46,8 @@ impl Timing {
 
     /// Returns the median of the elections so far, or else a third of the election timeout.
     pub(super) fn election_time(&self) -> Duration {
-        // Without a leader, a fault delays only the requests that it hits, until they time out.
+        // A system without a leader has no elections. A fault delays its requests only until they
+        // time out, so that timeout takes the place of an election.
         if !self.has_leader {
             return self.request_timeout;
         }

@@ -1,4 +1,7 @@
-//! Executes `wait CONDITION` and `expect`.
+//! Executes `wait CONDITION` and `expect`, by polling the cluster until the condition holds.
+//!
+//! A `wait` that times out may be *missed*, which ends its scenario or round. An `expect` that
+//! times out has *failed*, which is a finding about the target.
 
 use std::time::Duration;
 
@@ -38,7 +41,8 @@ impl<'a> Watch<'a> {
     ) -> StepResult<Self> {
         let start_ns = testbed.cluster().now_ns();
         let named = match condition.nodes() {
-            // Clients reach a shard through any node, and not only through its members.
+            // `$all` normally means the members of the shard under test. Clients reach that shard
+            // through any node, so operations are counted on all nodes of the cluster.
             Some(template) if template.is_all() && condition.counts_operations() => {
                 testbed.model().topology.members(None)
             }
@@ -153,6 +157,7 @@ impl<'a> Watch<'a> {
 
         let topology = &self.settings.model.topology;
         let reports_leader = topology.roles.iter().any(|role| role.reports_leader);
+        // Use this wait to improve the estimate of how long the system's elections take.
         if self.awaits_new_leader() {
             // The whole wait is the election, because a deposed leader or another group may answer
             // writes meanwhile. Its length is typical only if the cluster must serve.
@@ -244,7 +249,7 @@ impl<'a> Watch<'a> {
         Evaluation::of(self.condition, &topology, &now, &self.baseline, &self.nodes)
     }
 
-    /// Passes `answers` on to the clients, if the condition depends on their operations.
+    /// Tells the clients how urgently the step needs responses, if its condition counts them.
     fn want_answers(&self, testbed: &mut Testbed<'_>, answers: Answers) {
         if self.condition.counts_operations() {
             testbed.cluster_mut().want_answers(answers);

@@ -16,6 +16,7 @@ use crate::{
 
 /// The role that each node of a group has in a steered election.
 pub(in crate::engine) struct Ballot {
+    /// Whether the step ends when the votes are requested (`campaign`) or won (`elect`).
     pub(super) goal: Goal,
     pub(super) candidate: Node,
     pub(super) voters: Vec<Node>,
@@ -65,6 +66,7 @@ impl Ballot {
         })
     }
 
+    /// Returns all nodes of the replication group: the candidate, the voters and the bystanders.
     pub(super) fn group(&self) -> BTreeSet<Node> {
         let others = self.voters.iter().chain(&self.bystanders);
         others.copied().chain([self.candidate]).collect()
@@ -138,7 +140,7 @@ pub(super) struct ElectionState {
 }
 
 impl ElectionState {
-    /// Returns true if the candidate is the leader, and not only in a term that is over.
+    /// Returns true if the candidate claims leadership, and no voter has moved to a later term.
     pub(super) fn has_won(self) -> bool {
         self.claims_to_lead && !self.has_stale_term()
     }

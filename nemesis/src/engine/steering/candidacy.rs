@@ -1,5 +1,6 @@
-//! The first half of an attempt, which makes the candidate request votes. The gates hold these
-//! requests.
+//! Makes a chosen candidate *campaign*, that is, request votes. This is the first half of an
+//! attempt to steer an election. The links are closed, so the requests are held until the second
+//! half, `exchange`, delivers them.
 
 use std::time::Duration;
 
@@ -45,12 +46,14 @@ impl<'c, 'a> Candidacy<'c, 'a> {
     /// Makes the candidate request votes by `method`, unless it needs no new campaign.
     pub(super) fn start(mut self, method: Method, is_first_attempt: bool) -> StepResult {
         let before = self.before;
-        // A deposed leader must first learn of its successor.
+        // A deposed leader that still claims to lead does not campaign. It must first learn of its
+        // successor from the messages that the exchange delivers.
         if before.claims_to_lead {
             return Ok(());
         }
 
-        // The candidate may be campaigning in the voters' term, which a new campaign would skip.
+        // If the candidate has held messages and is in the voters' term, it may already be
+        // campaigning. Try those requests first, because a new campaign would skip that term.
         let requests = self.ballot.request_edges();
         let has_held_requests = self.testbed.cluster().messages_held(&requests) > 0;
         if is_first_attempt && has_held_requests && before.term == before.voter_term {
@@ -66,8 +69,9 @@ impl<'c, 'a> Candidacy<'c, 'a> {
         }
     }
 
-    /// Orders campaigns until the candidate has reached the term of its voters. It runs in that
-    /// term first, which tests that they remember any vote that they have given in it.
+    /// Sends the target's `campaign` command until the candidate has reached the term of its
+    /// voters, and at least once. Each command raises its term by one. Campaigning in the voters'
+    /// own term tests that they remember any vote that they have given in it.
     fn order_campaigns(&mut self) -> StepResult {
         let election_time = self.testbed.timing.election_time();
         let reply_time = self.testbed.timing.reply_time();
@@ -95,8 +99,9 @@ impl<'c, 'a> Candidacy<'c, 'a> {
     fn await_campaign(&mut self) -> StepResult {
         let start_ns = self.testbed.cluster().now_ns();
         while self.await_message(self.testbed.timing.longest_timer())? {
-            // A pre-vote does not raise the term, so it looks like any other message. However, no
-            // timer expires within half an election.
+            // A higher term proves a campaign, but a pre-vote does not raise the term. No election
+            // timer expires within half an election time, so only a later message can be a
+            // pre-vote.
             let waited = self.testbed.cluster().elapsed_since(start_ns);
             let may_be_pre_vote = waited > self.testbed.timing.election_time() / 2;
             if may_be_pre_vote || self.ballot.poll_state(self.testbed)?.term > self.before.term {
@@ -110,7 +115,8 @@ impl<'c, 'a> Candidacy<'c, 'a> {
     fn await_campaign_with_paused_voters(&mut self) -> StepResult {
         let pause = pause_nodes(self.testbed, &self.ballot.voters)?;
 
-        // A voter whose timer has expired begins the next term itself when it resumes.
+        // A voter whose timer expires during the pause begins the next term itself when it resumes.
+        // The candidate must then be two terms ahead to still have the higher one.
         let terms_ahead = if self.experience.do_timers_expire_in_pause() {
             2
         } else {
@@ -133,7 +139,8 @@ impl<'c, 'a> Candidacy<'c, 'a> {
     fn await_term(&mut self, wanted_term: u64) -> StepResult {
         let longest_timer = self.testbed.timing.longest_timer();
         if !self.before.reports_terms() {
-            // Only a second campaign is then sure to overtake the voters.
+            // Without terms to observe, wait for two campaigns. The second is sure to overtake the
+            // voters, even if they begin a new term when they resume.
             return self.testbed.poller.sleep(2 * longest_timer);
         }
 
@@ -173,7 +180,8 @@ impl<'c, 'a> Candidacy<'c, 'a> {
 pub(super) fn pause_nodes(testbed: &mut Testbed<'_>, nodes: &[Node]) -> StepResult<Option<u32>> {
     let paused = testbed.faults.paused_nodes(testbed.cluster());
     let observed = testbed.cluster().observe_without_status();
-    // A node need not respond: after a restart, it may campaign long before it serves its status.
+    // Test for a process, and not for a response to status polls: after a restart, a node may
+    // campaign long before it responds to them.
     let has_process = |node: Node| observed.of(node).is_some_and(|state| state.runs);
     let is_running = |node: &&Node| has_process(**node) && !paused.contains(node);
     let running = spaced(nodes.iter().filter(is_running));

@@ -1,5 +1,5 @@
-//! The second half of an attempt, which delivers the messages between a candidate and its voters
-//! until their election is decided.
+//! Delivers the held messages between a candidate and its voters in turn, until their election is
+//! decided. This is the second half of an attempt to steer an election, after `candidacy`.
 
 use super::ballot::Ballot;
 use crate::{
@@ -58,6 +58,7 @@ impl<'e, 'a> Exchange<'e, 'a> {
                 self.has_voter_replied && self.ballot.is_candidate_behind(self.testbed.cluster());
 
             let delivery = self.deliver_requests()?;
+            // A `campaign` step has reached its goal once the voters have the request.
             if self.ballot.goal == Goal::Requested && delivery.is_request_likely_received {
                 return Ok(Some(ElectionResult::Won));
             }
@@ -69,17 +70,21 @@ impl<'e, 'a> Exchange<'e, 'a> {
             }
 
             if delivery.has_stale_term {
-                // The candidate has learned the higher term, but its vote must not elect a voter.
+                // A voter is in a later term, so the replies may have included its own request for
+                // votes. Discard the candidate's answer, which could elect that voter.
                 let gates = self.testbed.cluster().require_gates()?;
                 gates.discard(&self.ballot.request_edges());
                 return Ok(is_last_chance.then_some(ElectionResult::Refused));
             }
 
+            // Give up if no message is left, if the candidate has moved past the term in which the
+            // voters replied, if it has had its last chance, or if a voter leads.
             let has_left_term = self.has_voter_replied && Some(state.term) > self.requested_term;
             if !has_more_messages || has_left_term || is_last_chance || state.has_leading_voter {
                 break;
             }
         }
+        // The candidate has not won. If a voter replied to its request, that reply was a refusal.
         Ok(self.has_voter_replied.then_some(ElectionResult::Refused))
     }
 
@@ -122,6 +127,8 @@ impl<'e, 'a> Exchange<'e, 'a> {
         let gates = poller.cluster().require_gates()?;
         let released = gates.release(&self.ballot.reply_edges(), usize::MAX);
 
+        // The candidate's reaction to votes decides the election, so a busy machine extends the
+        // wait for it. Other replies get only a fixed time.
         if may_be_votes {
             poller.until_deadline(reply_time, has_more)?;
         } else if released > 0 {

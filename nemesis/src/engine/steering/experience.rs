@@ -1,9 +1,11 @@
-//! Learns from the earlier attempts of a run which method steers the system's elections best.
+//! Learns from the earlier attempts of a run which method best makes a chosen candidate win. An
+//! attempt leads to a *decision* if the candidate reaches its goal, or its voters refuse it.
 
 use std::collections::BTreeMap;
 
-/// The number of lost elections after which a system that has decided none counts as unsteerable.
-/// One that decides every second election has a 6% chance of that.
+/// The number of elections that may run out of time, without any decision so far, before the system
+/// counts as unsteerable. If half of a system's elections can be steered, the chance of giving up
+/// by mistake is 1 in 16.
 const LOSSES_MAX: u32 = 4;
 
 /// A way to make a candidate request votes before its voters do.
@@ -13,7 +15,8 @@ pub(super) enum Method {
     Command,
     /// The voters are paused until the candidate's timer has expired.
     PauseVoters,
-    /// All timers run. A voter that counts ticks gives up on its leader only in this way.
+    /// No voter is paused, and the candidate's timer expires by itself. Some voters count ticks,
+    /// which stop during a pause, so only this method makes them give up on their old leader.
     Wait,
 }
 

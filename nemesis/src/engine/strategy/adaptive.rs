@@ -32,8 +32,8 @@ pub(in crate::engine) struct Adaptive;
 
 impl WaitStrategy for Adaptive {
     fn inject(&self, testbed: &mut Testbed<'_>, recovery: &mut Recovery, new: NewFault) -> Outcome {
-        // No fixed times keep damage away from earlier faults. The nodes must therefore catch up
-        // first, so that the damaged disk does not hold the only copy of an acknowledged write.
+        // An earlier fault may have left an acknowledged write on a single disk. Let the nodes
+        // catch up first, so that the damage cannot destroy its only copy.
         if new.fault.class() == FaultKind::Damage {
             recovery.await_catch_up(testbed)?;
         }
@@ -61,7 +61,8 @@ impl WaitStrategy for Adaptive {
     fn await_fault(&self, testbed: &mut Testbed<'_>, id: u32, name: &str) -> Outcome {
         testbed.await_confirmation(id, testbed.limits().election_timeout)?;
 
-        // If a data operation has not begun, the following faults have nothing to interrupt.
+        // A data operation is a custom fault that moves or discards data. If it has not begun, the
+        // following faults have nothing to interrupt, so the step is missed.
         let open = testbed.faults.named(name);
         let operation = open.and_then(|open| testbed.model().data_operation(&open.fault));
         if operation.is_some() && !testbed.cluster().fault(id).is_confirmed {
@@ -73,6 +74,8 @@ impl WaitStrategy for Adaptive {
     fn heal(&self, testbed: &mut Testbed<'_>, heal: &Heal) -> StepResult<Vec<u32>> {
         let ids = testbed.faults.selected_by(heal);
         if *heal == Heal::All {
+            // A cluster that should tolerate the faults must answer a write before they end.
+            // Healing them first would hide an outage.
             testbed.await_required_service()?;
             restore_members(testbed, &ids)?;
         }
@@ -184,8 +187,8 @@ fn install(testbed: &mut Testbed<'_>, new: NewFault) -> StepResult<u32> {
             testbed.await_confirmation(id, testbed.limits().recovery_bound)?;
         }
         Partition if !has_trigger => {
-            // This wait has a deadline instead of a real time. Even on a busy machine, no response
-            // from before the partition may count as service under it.
+            // Unlike `await_confirmation`, this waits longer on a busy machine. A response from
+            // before the partition must not count as service during it.
             testbed.await_settled(id, INSTALLATION_WAIT)?;
             testbed.note_fault_change();
         }
@@ -210,7 +213,8 @@ fn restore_members(testbed: &mut Testbed<'_>, ids: &[u32]) -> StepResult {
         testbed.wait_for_system(|cluster| cluster.have_finished(ids))?;
     }
 
-    // A heal can time out before the recovery bound, which would hide an outage.
+    // A heal can time out before the silence is long enough to be an outage. In that case, keep
+    // waiting for a write, so that an outage is still detected.
     let is_unhealed = |id: &u32| testbed.cluster().fault(*id).is_unhealed();
     if ids.iter().any(is_unhealed) {
         testbed.note_fault_change();

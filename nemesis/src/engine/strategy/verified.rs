@@ -1,6 +1,7 @@
 //! The waits of a scenario, which has only one chance to reach its situation.
 //!
-//! Each step waits for evidence of its effect, and is missed if a generous timeout passes first.
+//! Each step waits for evidence of its effect. If a generous timeout passes first, the step is
+//! *missed*, which ends the scenario. A fault with such evidence is *confirmed*.
 
 use std::time::Duration;
 
@@ -38,7 +39,8 @@ impl WaitStrategy for Verified {
         let is_upgrade = new.fault.class() == FaultKind::Upgrade;
         let id = start_fault(testbed, new);
 
-        // The following steps may be what fires the trigger.
+        // A fault with a trigger begins only at some event. Do not wait for that, because the
+        // following steps may be what causes the event.
         if has_trigger {
             return Ok(format!("fault {id} is armed"));
         }
