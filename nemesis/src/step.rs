@@ -1,4 +1,5 @@
-//! The step language, which scenarios and themes share. `docs/steps.md` is its manual.
+//! The step language, in which each line injects a fault, waits for a condition, or the like. A
+//! scenario runs such steps once, and a theme repeats them. `docs/steps.md` is the manual.
 //!
 //! ```text
 //!  "wait leader or 1s" ─────────────┐
@@ -106,9 +107,10 @@ pub enum Step {
 /// The end of a wait whose condition does not hold.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum WaitLimit {
-    /// The wait lasts as long as the system needs. A script replaces this by a fixed time.
+    /// The step states no limit. In a theme, the wait lasts as long as the system needs. A scenario
+    /// replaces this by a fixed time.
     System,
-    /// After this time, the step is missed.
+    /// After this time, the step is missed, which ends its scenario or round.
     Within(StepTime),
     /// After this time, the next step follows.
     Or(StepTime),
@@ -177,7 +179,8 @@ impl Step {
         }
     }
 
-    /// Checks the count of a step that is about to run. Stored runs may have any count.
+    /// Checks that the count in `ok COUNT` is not too large. This is not part of parsing, because
+    /// stored runs must stay readable with any count.
     pub(crate) fn check_count(&self) -> Result<(), String> {
         match self.condition() {
             Some(Condition::Ok(count, _)) if *count > OPERATIONS_MAX => Err(format!(

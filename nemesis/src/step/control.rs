@@ -1,4 +1,7 @@
-//! The steps that control single messages, elections and operations.
+//! The steps that control single messages, elections and operations, and their notation.
+//!
+//! A `gate` step *closes* links. A closed link holds its messages back until `release` delivers
+//! them or `drop` discards them.
 
 use std::{fmt, str::FromStr};
 
@@ -14,11 +17,13 @@ pub(super) const VERBS: &[&str] = &[
 /// The most messages or writes of one step.
 const COUNT_MAX: usize = 10_000;
 
-/// A step with an exact effect.
+/// A step that directs single messages, an election or client operations, so that events happen in
+/// a chosen order.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(into = "String", try_from = "String")]
 pub enum Control {
-    /// Closes these links, and opens those that the previous `gate` step closed.
+    /// Closes these links, and opens those that the previous `gate` step closed. `None` is `gate
+    /// none`, which only opens them.
     Gate(Option<Template>),
     /// Delivers held messages.
     Release {
@@ -29,7 +34,7 @@ pub enum Control {
     },
     /// Discards the messages that these links hold.
     Drop(Template),
-    /// Steers an election.
+    /// Makes a chosen node request votes or win, by delivering the election's messages in turn.
     Election {
         /// The point at which the step ends.
         goal: Goal,
@@ -56,7 +61,7 @@ pub enum Goal {
     Won,
 }
 
-/// The operations that a step aims at a node.
+/// The operations that a `write`, `flood` or `read` step makes clients send to a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Operations {
     /// This many writes.
@@ -88,6 +93,7 @@ impl Control {
             Self::Gate(Some(links)) | Self::Release { links, .. } | Self::Drop(links) => {
                 vec![gate_of(links)]
             }
+            // Steering closes the links between the nodes, and pauses some of them.
             Self::Election { .. } => ["gate all", "pause one"]
                 .map(|text| text.parse().expect("it has no names"))
                 .into(),

@@ -1,4 +1,7 @@
-//! The keys of a step, and their validation.
+//! A step as a table of optional keys, and its conversion to and from a validated [`Step`].
+//!
+//! Exactly one key, such as `inject` or `wait`, names the step's *action*. The others, such as
+//! `for` or `within`, modify it.
 
 use serde::{Deserialize, Serialize};
 
@@ -191,7 +194,7 @@ fn wait(until: &str, within: Option<StepTime>, or: Option<StepTime>) -> Result<S
         });
     }
 
-    // A wait for a time needs no limit.
+    // `until` is a time, as in `wait 2s`. Such a step cannot time out, so a limit is an error.
     let key = match limit {
         WaitLimit::System => return StepTime::parse("wait", until).map(Step::Sleep),
         WaitLimit::Within(_) => "within",

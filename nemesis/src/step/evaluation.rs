@@ -1,4 +1,7 @@
-//! Evaluates conditions on observations.
+//! Decides whether the condition of a `wait` or `expect` step holds.
+//!
+//! Many conditions compare two snapshots of the cluster: `now`, and the `baseline` from the start
+//! of the step. A *group* is a set of nodes that replicate one log, and have their own leader.
 
 use super::{
     condition::Condition,
@@ -21,22 +24,25 @@ impl Evaluation {
         }
     }
 
-    /// Evaluates `condition` for `nodes` in the observation `now`. `then` is the observation from
-    /// the start of the step.
+    /// Evaluates `condition`. `nodes` are the nodes that it names, with placeholders resolved.
     pub(crate) fn of(
         condition: &Condition,
         topology: &Topology,
         now: &Observation,
-        then: &Observation,
+        baseline: &Observation,
         nodes: &[Node],
     ) -> Self {
         // Leaders, terms and log indexes mean nothing across groups, so each is evaluated alone.
         let has_groups = topology.roles.len() > 1 || topology.sharding.is_some();
-        let by_group = has_groups.then(|| evaluate_by_group(condition, topology, now, then, nodes));
-        let mut evaluation = by_group
-            .flatten()
-            .unwrap_or_else(|| evaluate(condition, now, then, nodes));
+        let by_group = if has_groups {
+            evaluate_by_group(condition, topology, now, baseline, nodes)
+        } else {
+            None
+        };
+        let mut evaluation = by_group.unwrap_or_else(|| evaluate(condition, now, baseline, nodes));
 
+        // In a target without a leader, one node stands in for it. The description must not call
+        // that node the leader.
         if let Some(node) = now.leader()
             && !topology.has_leader
             && condition.is_about_leader()
@@ -53,23 +59,15 @@ fn evaluate_by_group(
     condition: &Condition,
     topology: &Topology,
     now: &Observation,
-    then: &Observation,
+    baseline: &Observation,
     nodes: &[Node],
 ) -> Option<Evaluation> {
-    let has_index = |node: &Node| now.of(*node).is_some_and(|state| state.applied.is_some());
     let mut groups = topology.groups();
-    groups.retain(|group| match condition {
-        Condition::LeaderIs(_) | Condition::LeaderIsNot(_) | Condition::CaughtUp(_) => {
-            nodes.iter().any(|node| topology.contains(group, *node))
-        }
-        Condition::Leader | Condition::TermSame => topology.reports_leader(group),
-        Condition::NoLeader => *group == topology.group(None),
-        Condition::Converged => topology.members(Some(group)).iter().any(has_index),
-        _ => false,
-    });
+    groups.retain(|group| concerns_group(condition, group, topology, now, nodes));
 
     let evaluations = groups.into_iter().map(|group| {
         let members = topology.replicas(Some(group));
+        // `converged` names no nodes, and compares all members of the group.
         let group_nodes = if *condition == Condition::Converged {
             members.clone()
         } else {
@@ -79,79 +77,129 @@ fn evaluate_by_group(
         evaluate(
             condition,
             &now.within(&members),
-            &then.within(&members),
+            &baseline.within(&members),
             &group_nodes,
         )
     });
+
+    // `false` sorts before `true`, so this selects the first failure, if there is one.
     evaluations.min_by_key(|evaluation| evaluation.holds)
+}
+
+/// Returns true if `condition`, which names `nodes`, must be evaluated within `group`.
+fn concerns_group(
+    condition: &Condition,
+    group: &str,
+    topology: &Topology,
+    now: &Observation,
+    nodes: &[Node],
+) -> bool {
+    let has_index = |node: &Node| now.of(*node).is_some_and(|state| state.applied.is_some());
+    match condition {
+        Condition::LeaderIs(_) | Condition::LeaderIsNot(_) | Condition::CaughtUp(_) => {
+            nodes.iter().any(|node| topology.contains(group, *node))
+        }
+        Condition::Leader | Condition::TermSame => topology.reports_leader(group),
+        // `no leader` refers only to the default group, as a plain `$leader` does.
+        Condition::NoLeader => group == topology.group(None),
+        Condition::Converged => topology.members(Some(group)).iter().any(has_index),
+        // The other conditions concern single nodes or the clients.
+        _ => false,
+    }
 }
 
 /// Evaluates `condition` as if all observed nodes formed one group.
 fn evaluate(
     condition: &Condition,
     now: &Observation,
-    then: &Observation,
+    baseline: &Observation,
     nodes: &[Node],
 ) -> Evaluation {
-    let each_node = |failure: &str, holds: &dyn Fn(Node) -> bool| match nodes
-        .iter()
-        .find(|node| !holds(**node))
-    {
-        Some(node) => Evaluation::new(false, format!("{node} {failure}")),
-        None => Evaluation::new(true, format!("true for {}", spaced(nodes))),
-    };
-    let each_state = |failure: &str, holds: fn(&NodeObservation) -> bool| {
-        each_node(failure, &|node| now.of(node).is_some_and(holds))
-    };
-
-    let ok_since_start = |nodes: &[Node]| now.ok_at(nodes).saturating_sub(then.ok_at(nodes));
-    let successes = ok_since_start(nodes);
-    let about_successes =
-        |holds| Evaluation::new(holds, format!("{successes} operations succeeded"));
-
     let leader = now.leader();
-    let about_leader = |holds| match leader {
-        Some(node) => Evaluation::new(holds, format!("{node} is the leader")),
-        None => Evaluation::new(holds, "there is no leader"),
-    };
-
     match condition {
         Condition::Passed(time) => {
-            let passed = now.now_ms.saturating_sub(then.now_ms);
+            let passed = now.now_ms.saturating_sub(baseline.now_ms);
             Evaluation::new(passed >= millis(*time), format!("{passed} ms"))
         }
-        Condition::Leader => about_leader(leader.is_some()),
-        Condition::NoLeader => about_leader(leader.is_none()),
-        Condition::LeaderIs(_) => about_leader(leader.is_some_and(|node| nodes.contains(&node))),
+        Condition::Leader => describe_leader(leader, leader.is_some()),
+        Condition::NoLeader => describe_leader(leader, leader.is_none()),
+        Condition::LeaderIs(_) => {
+            describe_leader(leader, leader.is_some_and(|node| nodes.contains(&node)))
+        }
         Condition::LeaderIsNot(_) => {
-            about_leader(leader.is_some_and(|node| !nodes.contains(&node)))
+            describe_leader(leader, leader.is_some_and(|node| !nodes.contains(&node)))
         }
         Condition::Leads(_) => {
-            let evaluation = each_node("is not a leader", &|node| now.leaders.contains(&node));
+            let evaluation =
+                each_node(nodes, "is not a leader", |node| now.leaders.contains(&node));
+            // With a single leader, naming it is the clearer description.
             if evaluation.holds && now.leaders.len() <= 1 {
-                about_leader(true)
+                describe_leader(leader, true)
             } else {
                 evaluation
             }
         }
-        Condition::Answers(_) => each_state("does not respond", |state| state.answers),
-        Condition::Silent(_) => each_state("responds", |state| !state.answers),
-        Condition::Down(_) => each_state("is running", |state| !state.runs),
-        Condition::Serves(_) => {
-            each_node("has served no client", &|node| ok_since_start(&[node]) > 0)
-        }
-        Condition::Ok(min, _) => about_successes(successes >= *min),
-        Condition::NoOk(_) => about_successes(successes == 0),
-        Condition::CaughtUp(_) => caught_up(now, then, nodes),
-        Condition::Installed(_) => each_state("has not installed a snapshot", |state| {
-            state.installed.is_some_and(|snapshots| snapshots > 0)
+        Condition::Answers(_) => each_state(now, nodes, "does not respond", |state| state.answers),
+        Condition::Silent(_) => each_state(now, nodes, "responds", |state| !state.answers),
+        Condition::Down(_) => each_state(now, nodes, "is running", |state| !state.runs),
+        Condition::Serves(_) => each_node(nodes, "has served no client", |node| {
+            new_successes(now, baseline, &[node]) > 0
         }),
+        Condition::Ok(min, _) => {
+            let successes = new_successes(now, baseline, nodes);
+            describe_successes(successes, successes >= *min)
+        }
+        Condition::NoOk(_) => {
+            let successes = new_successes(now, baseline, nodes);
+            describe_successes(successes, successes == 0)
+        }
+        Condition::CaughtUp(_) => caught_up(now, baseline, nodes),
+        Condition::Installed(_) => {
+            each_state(now, nodes, "has not installed a snapshot", |state| {
+                state.installed.is_some_and(|snapshots| snapshots > 0)
+            })
+        }
         Condition::Converged => converged(now, nodes),
         Condition::TermSame => {
-            let (before, after) = (highest_term(then), highest_term(now));
+            let (before, after) = (highest_term(baseline), highest_term(now));
             Evaluation::new(after <= before, format!("term {before}, then {after}"))
         }
     }
+}
+
+/// Tests whether `holds` is true for all `nodes`. If not, the description is the first node
+/// that fails, followed by `failure`.
+fn each_node(nodes: &[Node], failure: &str, holds: impl Fn(Node) -> bool) -> Evaluation {
+    match nodes.iter().find(|node| !holds(**node)) {
+        Some(node) => Evaluation::new(false, format!("{node} {failure}")),
+        None => Evaluation::new(true, format!("true for {}", spaced(nodes))),
+    }
+}
+
+/// Like [`each_node`], for a test of each node's state. A node that was not observed fails.
+fn each_state(
+    now: &Observation,
+    nodes: &[Node],
+    failure: &str,
+    holds: fn(&NodeObservation) -> bool,
+) -> Evaluation {
+    each_node(nodes, failure, |node| now.of(node).is_some_and(holds))
+}
+
+fn describe_leader(leader: Option<Node>, holds: bool) -> Evaluation {
+    match leader {
+        Some(node) => Evaluation::new(holds, format!("{node} is the leader")),
+        None => Evaluation::new(holds, "there is no leader"),
+    }
+}
+
+fn describe_successes(successes: u64, holds: bool) -> Evaluation {
+    Evaluation::new(holds, format!("{successes} operations succeeded"))
+}
+
+/// Returns the number of operations that have succeeded on `nodes` since `baseline`.
+fn new_successes(now: &Observation, baseline: &Observation, nodes: &[Node]) -> u64 {
+    now.ok_at(nodes).saturating_sub(baseline.ok_at(nodes))
 }
 
 fn highest_term(observed: &Observation) -> u64 {
@@ -164,9 +212,13 @@ fn current_index(state: &NodeObservation) -> Option<u64> {
     state.applied.filter(|_| state.answers)
 }
 
-/// Tests whether `nodes` have reached the highest index that any node had applied `then`.
-fn caught_up(now: &Observation, then: &Observation, nodes: &[Node]) -> Evaluation {
-    let highest = then.nodes.iter().filter_map(|state| state.applied).max();
+/// Tests whether `nodes` have reached the highest index that any node had applied in `baseline`.
+fn caught_up(now: &Observation, baseline: &Observation, nodes: &[Node]) -> Evaluation {
+    let highest = baseline
+        .nodes
+        .iter()
+        .filter_map(|state| state.applied)
+        .max();
     let Some(target) = highest else {
         return Evaluation::new(false, "no node reports its applied index");
     };

@@ -1,4 +1,7 @@
-//! The placeholders whose nodes are known before a run, and which its plan therefore names.
+//! Replaces the placeholders whose nodes are known before a run.
+//!
+//! `$spare` and `$spares` are one or two nodes outside the cluster, which a membership change can
+//! add. `$expendable` is the one node of a group whose disk may be destroyed.
 
 use super::Step;
 use crate::{node::Node, text::spaced, topology::Topology};
@@ -16,6 +19,7 @@ pub(crate) fn fixed_nodes(
     let nodes = match name {
         "spare" => vec![Node(spare)],
         "spares" => vec![Node(spare), Node(spare + 1)],
+        // With fewer than three replicas, a majority would depend on the destroyed disk.
         "expendable" if topology.replicas(Some(group)).len() > 2 => {
             vec![topology.members(Some(group))[0]]
         }

@@ -72,14 +72,17 @@ pub(super) fn parse_line(line: &str) -> Result<StepDraft, StepError> {
     Ok(draft)
 }
 
-/// Moves the clauses at the end of `words` into `draft`, and returns the other words.
+/// Moves the clauses at the end of `words`, such as `for 2s` or `as crash`, into `draft`, and
+/// returns the other words.
 fn take_clauses<'a>(
     draft: &mut StepDraft,
     mut words: Vec<&'a str>,
 ) -> Result<Vec<&'a str>, StepError> {
+    // A fault that is triggered by a log line has free text after `on log`.
     let has_log_text = words.windows(2).any(|pair| pair == ["on", "log"]);
 
-    // A keyword needs a value, and the last word may be a name that looks like a keyword.
+    // Take the clauses from right to left. The last word is never a keyword, because a keyword
+    // needs a value after it. It may be a name that only looks like one.
     while let Some((_, candidates)) = words.split_last()
         && let Some(start) = candidates.iter().rposition(|word| KEYWORDS.contains(word))
     {
@@ -114,6 +117,7 @@ fn is_clause_after_log_text(draft: &StepDraft, keyword: &str, value: &[&str]) ->
         _ => false,
     };
     match keyword {
+        // `for` is the first clause, so everything before it belongs to the text.
         _ if draft.lasts.is_some() => false,
         "as" => draft.name.is_none() && value.len() == 1,
         "for" => is_time && StepTime::parse("for", &spaced(value)).is_ok(),

@@ -1,4 +1,7 @@
-//! Checks the names in steps before they run, using example nodes for the placeholders.
+//! Checks before a run that steps use only defined names, and that their faults are possible.
+//!
+//! The nodes of a placeholder such as `$leader` are known only at run time. A fault is therefore
+//! checked with *example nodes*, and is accepted if some choice of them makes it valid.
 
 use std::{
     cell::RefCell,
@@ -115,6 +118,7 @@ impl<'a> BoundNames<'a> {
             _ => BTreeSet::new(),
         };
         check_nodes_exist(template, self.model.topology.count(), &spares)?;
+        // The first argument is a fault id for the error message. Steps have no ids yet.
         let checked = fault.check_nodes(1, &self.model.topology);
         checked.map_err(|error| error.to_string())?;
         Ok(fault)
@@ -197,13 +201,16 @@ impl<'a> BoundNames<'a> {
         let count = self.model.topology.count();
         let used: Vec<Node> = template.literals().collect();
         let unused = Node::first(count).find(|node| !used.contains(node));
+        // The first example leader is a node that the template does not name, so that the two
+        // differ.
         let example_leaders = unused.into_iter().chain(Node::first(count)).cycle();
 
         // Try several assignments, because two placeholders may get the same node by chance.
         let mut fallback = Err(String::new());
         for (seed, leader) in (0..ASSIGNMENTS_MAX).zip(example_leaders) {
             let mut rng = ChaCha8Rng::seed_from_u64(seed);
-            // One attempt keeps the nodes that `bind` chose, because they respect `except`.
+            // A shuffle ignores `except` in the `let` steps. One attempt, arbitrarily the second,
+            // therefore keeps the nodes that `bind` chose, which respect it.
             let bound = if seed == 1 {
                 self.nodes.clone()
             } else {

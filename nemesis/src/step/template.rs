@@ -23,7 +23,7 @@ use crate::{
     topology::{Topology, majority, minority},
 };
 
-/// The built-in placeholders, which need no `let`.
+/// The built-in placeholders, which need no `let`. They are unrelated to a topology's roles.
 pub(super) const ROLES: [&str; 8] = [
     "leader",
     "follower",
@@ -104,7 +104,8 @@ impl Template {
         self.0.split_whitespace()
     }
 
-    /// Returns this fault with each time such as `0.3 elections` replaced by its milliseconds.
+    /// Returns the template with each time such as `0.3 elections` replaced by its milliseconds, on
+    /// a system whose elections take `election`.
     pub(crate) fn timed(&self, election: Duration) -> Self {
         let timed = with_fixed_times(&self.to_string(), election);
         timed.parse().expect("its names are unchanged")
@@ -140,8 +141,9 @@ impl Template {
         Ok(words.collect::<Vec<_>>().join(" "))
     }
 
-    /// Returns the text with a different node for each placeholder. No cluster has these nodes, so
-    /// they also differ from those that the text names.
+    /// Returns the text with a different node for each placeholder, so that its notation can be
+    /// checked. The nodes count down from the highest possible number, so they differ from any real
+    /// node in the text.
     pub(super) fn with_invented_nodes(&self) -> String {
         let invented = (1..=u16::MAX).rev().map(Node);
         let words = self.words().zip(invented).map(|(word, node)| {
@@ -254,10 +256,13 @@ impl Bindings<'_> {
     }
 }
 
+/// Returns true if `name` is a built-in placeholder, such as `leader`.
 pub(crate) fn is_role(name: &str) -> bool {
     ROLES.contains(&name)
 }
 
+/// Splits a placeholder such as `leader@shard1` into its name and its scope: the role or group
+/// within which it selects nodes.
 fn split_scope(name: &str) -> (&str, Option<&str>) {
     let parts = name.split_once(SCOPE);
     parts.map_or((name, None), |(name, scope)| (name, Some(scope)))
@@ -270,6 +275,7 @@ pub(crate) fn is_name(name: &str) -> bool {
     name.starts_with(|c: char| c.is_ascii_lowercase()) && name.chars().all(plain)
 }
 
+/// Returns the node that `word` names explicitly, such as `n2` or `n2,`.
 fn literal(word: &str) -> Option<Node> {
     word.trim_end_matches([':', ',']).parse().ok()
 }

@@ -37,6 +37,7 @@ impl<'de> Deserialize<'de> for WrittenStep {
     }
 }
 
+/// The serde visitor that accepts both spellings of a step.
 struct TableOrLine;
 
 impl<'de> de::Visitor<'de> for TableOrLine {
@@ -82,7 +83,8 @@ pub(super) fn expand_repetitions(
         return Err(StepError::Condition(why));
     }
 
-    // The last round keeps the fault names as written, so later steps can refer to them.
+    // Fault names must be unique, so all repetitions but the last get numbered names. The last one
+    // keeps the names as written, so that later steps can refer to them.
     let earlier = (1..times).flat_map(|round| with_numbered_faults(&body, round));
     Ok(earlier.chain(body.iter().cloned()).collect())
 }
