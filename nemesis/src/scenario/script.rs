@@ -102,7 +102,7 @@ impl StepList {
     /// Returns the error of the first invalid step.
     pub fn check_in(&self, model: &ClusterModel) -> Result<FaultPlan, ScriptError> {
         let mut possible = self.timeline(model)?.schedule();
-        // The real times are unknown, so these only keep the order.
+        // The real times are unknown, so each fault gets a dummy time that only keeps the order.
         for planned in &mut possible.faults {
             planned.at_ms = u64::from(planned.id);
             planned.for_ms = 1;
@@ -210,9 +210,9 @@ impl StepList {
         Ok(())
     }
 
-    /// Returns two steps whose faults are too close by the [atlas](crate::planner::atlas). The
-    /// first makes a node lose stored data, and the second may prevent other nodes from having a
-    /// copy of that data.
+    /// Returns two steps whose faults are so close in time that even a correct system could lose
+    /// data, by the rules of the [atlas](crate::planner::atlas). The first makes a node lose stored
+    /// data, and the second may prevent other nodes from having a copy of that data.
     pub fn too_close_in(&self, model: &ClusterModel) -> Option<StepPair> {
         let timeline = self.timeline(model).ok()?;
         let schedule = timeline.schedule().footprint(&model.topology);
@@ -223,16 +223,19 @@ impl StepList {
         }))
     }
 
-    /// Returns the step number and the maximum number of destroyed disks for each step that may
-    /// destroy any. A node counts once if the steps list it by its number, or refer to it by a name
-    /// from the same `let`. Other targets count each time, because their nodes are not known in
-    /// advance. Only the disks of `group` count.
+    /// Returns a pair for each step that may destroy the data on a disk of `group`: the step's
+    /// number, and the most disks that it destroys in addition to those of earlier steps.
+    ///
+    /// A node counts only once if the steps list it by its number, or refer to it by a name from
+    /// the same `let`. Other targets count each time, because their nodes are not known in advance.
     pub fn destroys_in(&self, model: &ClusterModel, group: &str) -> Vec<(usize, usize)> {
         let timeline = self.timeline(model).unwrap_or_default();
         let planned = timeline.schedule().of_group(&model.topology, group).faults;
         let count = model.topology.size(group);
         let has_power_loss = max_power_losses(&planned, count) > 0;
 
+        // The disks that are counted already: by node, and by the number of the `let` that chose
+        // them.
         let mut counted_nodes = BTreeSet::new();
         let mut counted_bindings = BTreeSet::new();
         let mut disks_by_step = Vec::new();
@@ -244,6 +247,7 @@ impl StepList {
             {
                 continue;
             }
+            // With a placeholder, the fault's nodes are only examples, and cannot be compared.
             let listed = match fault.targets() {
                 Some(Targets::Nodes(nodes)) if !scripted.has_placeholder() => nodes.clone(),
                 _ => BTreeSet::new(),
@@ -253,6 +257,7 @@ impl StepList {
 
             let disks = match (&fault.action, fault.disk_fault_kind()) {
                 (ActionSpec::Damage(_), _) | (_, Some(DiskFaultKind::ReadFlip)) => new_targets,
+                // A lying write or fsync loses data only in a power loss.
                 (_, Some(kind)) if kind.is_silent_loss() && has_power_loss => new_targets,
                 // The data of a failed fsync is lost only if a power loss follows.
                 (_, Some(DiskFaultKind::FsyncError)) => {
@@ -261,7 +266,8 @@ impl StepList {
                 _ => 0,
             };
 
-            // If only some of the targets lose their disks, it is unknown which ones.
+            // Remember the targets only if all of them lose their disks. If only some do, it is
+            // unknown which ones.
             if disks == new_targets {
                 counted_nodes.extend(listed);
                 counted_bindings.extend(scripted.bound_by);

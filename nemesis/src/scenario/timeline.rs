@@ -56,7 +56,8 @@ pub(super) struct ScriptedFault<'a> {
 }
 
 impl<'a> Timeline<'a> {
-    /// Applies the bindings, heals and minimum duration of `step`, which has this `number`.
+    /// Advances the timeline past `step`, which has this `number`: records its `let` or `heal`, or
+    /// adds the time that it is certain to take.
     pub(super) fn pass(&mut self, number: usize, step: &'a Step) {
         match step {
             Step::Let { name, nodes } => {
@@ -164,6 +165,7 @@ impl<'a> Timeline<'a> {
 
         let count = topology.count();
         if text.has_placeholder() {
+            // If the nodes are known only at run time, any clock may be affected.
             let static_nodes = self.static_nodes(text);
             static_nodes.unwrap_or_else(|| Node::first(count).collect())
         } else {
@@ -202,6 +204,7 @@ impl ScriptedFault<'_> {
 
     /// Returns a message with the cause and the fix if this fault cannot overlap `earlier`.
     fn conflict(&self, earlier: &Self) -> Option<String> {
+        // Unlike other membership changes, those of `propose` faults may overlap.
         if earlier.fault.is_proposal() && self.fault.is_proposal() {
             return None;
         }
