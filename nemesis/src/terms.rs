@@ -1,4 +1,5 @@
-//! The generator of rounds that consist of *terms*.
+//! Generates rounds of steps that look for consensus bugs. A round leads the cluster through
+//! several *terms*, each of which is one election and the leadership that follows it.
 //!
 //! ```text
 //!   close all links ─▶ term ─▶ term ─▶ … ─▶ last term ─▶ heal ─▶ read through each suspect
@@ -6,10 +7,13 @@
 //!   term:  election ─▶ writes ─▶ some exchanges ─▶ frozen ─▶ crash
 //! ```
 //!
-//! A term has a candidate, a bare majority and a depth: the messages that are delivered before it
-//! is frozen. The others stay held, and arrive in later terms. The generator assumes only leaders,
-//! votes and majorities. It writes ordinary steps, and chooses the rest of a term once it has seen
-//! the result of the election. A *suspect* is a node whose state may differ from the others'.
+//! A closed link holds its messages back. Each term has a chosen candidate and a bare majority. Its
+//! messages are delivered up to a chosen point, its *depth*. The term is then *frozen*: its other
+//! messages stay held, and arrive in later terms. Finally, clients read from each *suspect*, which
+//! is a node whose state may differ from the others'.
+//!
+//! The generator assumes only leaders, votes and majorities. It writes ordinary steps, and chooses
+//! the rest of a term once it has seen the result of the election.
 
 mod belief;
 mod chooser;

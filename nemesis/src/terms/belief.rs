@@ -1,4 +1,7 @@
-//! The generator's guess at the state of the cluster. A wrong guess only wastes a term.
+//! Estimates the state of the cluster from the steps that have been generated so far.
+//!
+//! The generator uses this to choose candidates that can win. A wrong guess only wastes an
+//! election, and cannot affect the verdict.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -34,7 +37,8 @@ pub(super) struct Belief {
     pub(super) last_voters: Members,
     /// The nodes that may have kept or applied something that the others did not.
     pub(super) suspects: Members,
-    /// A number for the end of each log. A voter accepts no candidate with a lower one.
+    /// A rank of how recent each node's log is, not a real index. A voter accepts no candidate with
+    /// a lower rank than its own.
     log_ends: BTreeMap<Member, u32>,
 }
 
@@ -79,6 +83,8 @@ impl Belief {
             .extend(voters.iter().map(|voter| (*voter, end)));
     }
 
+    /// Records that `voters` have elected `winner`. They all know of the new term, and a new leader
+    /// usually appends an entry.
     pub(super) fn note_victory(&mut self, winner: Member, voters: &Members) {
         self.deposed.extend(self.leader);
         self.leader = Some(winner);

@@ -1,7 +1,9 @@
-//! Makes the random choices of a generated round, above all that of its next term.
+//! Makes the random choices for a generated round of elections: the candidate and the voters of
+//! each term, how far the term gets, and the crash that ends it.
 //!
 //! Consensus depends on the nodes that two majorities share. The choices therefore favor a single
-//! shared node, which has just voted or stored an entry, and then crashed.
+//! shared node, which has just voted or stored an entry, and then crashed. Arguments named `belief`
+//! are the generator's estimate of the cluster's state.
 
 use rand::{
     RngExt, SeedableRng,
@@ -20,7 +22,8 @@ pub(super) const USUALLY: f64 = 0.8;
 pub(super) const HALF_THE_TIME: f64 = 0.5;
 pub(super) const SOMETIMES: f64 = 0.3;
 
-/// The last messages of a term that are delivered before it is frozen.
+/// How far a term gets: the last kind of message that is delivered. The term is then *frozen*,
+/// which means that its further messages are held back.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Depth {
     VoteRequests,
@@ -61,7 +64,7 @@ pub(super) struct Crash {
     pub(super) stalls: bool,
 }
 
-/// A random number generator, and the moves from which it may choose.
+/// A random number generator, and the optional actions (*moves*) that the target supports.
 pub(super) struct Chooser {
     rng: ChaCha8Rng,
     moves: Vec<Move>,
@@ -97,7 +100,7 @@ impl Chooser {
         members.into_iter().take(count).collect()
     }
 
-    /// Returns the rest of the term of the current `leader`.
+    /// Plans the rest of the term of the current `leader`, which needs no election.
     pub(super) fn current_term(&mut self, belief: &Belief, leader: Member) -> Term {
         let voters = self.some_of(&belief.others(leader), majority(belief.all.len()) - 1);
         let depth = self.one_of([
@@ -118,7 +121,8 @@ impl Chooser {
         self.with_crash(successor, voters, Depth::All, SOMETIMES)
     }
 
-    /// Returns the term of a rival of the `previous` one. The last one is not frozen.
+    /// Plans a term whose candidate competes with the leader of the `previous` one. If it `is_last`
+    /// in the round, it serves clients and does not crash.
     pub(super) fn rival_term(
         &mut self,
         belief: &Belief,
@@ -128,7 +132,8 @@ impl Chooser {
         use Depth::{Acknowledgments, All, Entries, VoteRequests, Votes};
 
         let mut voters = self.majority_after(belief, previous);
-        // A leader that is ahead of all others would vote for none of them.
+        // If the current leader has a later log than the rest of this majority, it would vote for
+        // none of them. Choose a majority without it.
         let leader = Members::from_iter(belief.leader);
         if belief.electable(&voters) == leader {
             voters = self.some_of(&(&belief.all - &leader), voters.len());
@@ -146,11 +151,13 @@ impl Chooser {
             };
         }
 
-        // Uncommitted entries do visible harm only if they conflict with acknowledged ones.
+        // A frozen term may leave uncommitted entries. They do visible harm only if they conflict
+        // with acknowledged writes, so the next term often serves clients.
         let follows_frozen_term = previous.is_some_and(|term| term.depth < All);
         let depth = if follows_frozen_term && self.chance(HALF_THE_TIME) {
             All
         } else {
+            // The early depths are listed twice, which makes them twice as likely.
             self.one_of([
                 VoteRequests,
                 VoteRequests,
@@ -162,7 +169,8 @@ impl Chooser {
             ])
         };
 
-        // Until entries arrive, the votes are the only new state that a crash can lose.
+        // Until entries arrive, the votes are the only new state that a crash can lose, so a crash
+        // then usually hits the voters.
         let voters_share = if depth < Entries { USUALLY } else { SOMETIMES };
         self.with_crash(candidate, voters, depth, voters_share)
     }
@@ -186,7 +194,9 @@ impl Chooser {
         &group | &shared
     }
 
-    /// Returns a node of `group` that should win, or one that has tried before, whatever its log.
+    /// Chooses the candidate among `group`, other than the current leader. It is usually a node
+    /// that has led or campaigned before, whatever its log, and otherwise one whose log lets it
+    /// win.
     fn candidate(&mut self, belief: &Belief, group: &Members) -> Member {
         let rivals = group - &Members::from_iter(belief.leader);
         let returning = &rivals & &belief.contenders;
@@ -220,7 +230,8 @@ impl Chooser {
         self.one_of(&options).clone()
     }
 
-    /// Returns a term that may end with a crash. `voters_share` of those crashes hit its voters.
+    /// Returns a term that may end with a crash. `voters_share` is the probability that this crash
+    /// hits the voters instead of the candidate.
     fn with_crash(
         &mut self,
         candidate: Member,
@@ -253,7 +264,8 @@ impl Chooser {
         let victims = if self.chance(voters_share) {
             term.voters.clone()
         } else {
-            // A graceful stop can take many seconds, and matters only with pending requests.
+            // Only the candidate may be stopped gracefully. That can take many seconds, and matters
+            // only for a node with pending requests.
             faults.push((Move::Stop, "stop"));
             Members::from([term.candidate])
         };

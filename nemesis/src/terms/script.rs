@@ -1,4 +1,9 @@
 //! Writes the steps of a generated round: its opening, its terms and its ending.
+//!
+//! The round begins with `gate all`, which holds back all messages between nodes. Each *term*
+//! elects a chosen candidate, and releases its messages up to a point, the term's *depth*. The term
+//! is then *frozen*, and its other messages stay held. A *suspect* is a node whose state may differ
+//! from the others', so the ending reads from it.
 
 use std::collections::VecDeque;
 
@@ -23,7 +28,7 @@ pub(super) struct Script {
     pub(super) changes_members: bool,
     /// Whether a majority must elect the last leader by itself.
     pub(super) ends_partitioned: bool,
-    /// The only member whose removal is proposed, in a round without [`Move::RemoveSeveral`].
+    /// The member whose removal is proposed, if the target allows only one removal per round.
     leaver: Option<Member>,
     /// The sets of nodes that may consider themselves a majority, after the last proposal.
     factions: Vec<Members>,
@@ -63,6 +68,7 @@ impl Script {
         self.changes_members || self.ends_partitioned
     }
 
+    /// Appends the step that is written as `line`.
     pub(super) fn add(&mut self, line: impl AsRef<str>) {
         let step = line
             .as_ref()
@@ -119,16 +125,19 @@ impl Script {
         if term.depth >= Depth::Entries {
             self.belief.note_replication(leader, &term.voters);
         }
+        // The leader may now have committed entries that the nodes outside its majority lack.
         if term.depth >= Depth::Acknowledgments {
             self.belief.suspects.extend(term.group());
-            // Some leaders accept writes only after their followers have answered.
+            // Some leaders accept writes only after their followers have answered, so try again to
+            // leave pending writes.
             if !term.is_last && self.chooser.chance(HALF_THE_TIME) {
                 self.leave_backlog(leader);
             }
         }
     }
 
-    /// Usually gives the frozen `leader` writes, which stay pending.
+    /// Usually sends writes to the frozen `leader`. They stay pending, and leave uncommitted
+    /// entries in its log.
     fn leave_backlog(&mut self, leader: Member) {
         let count = self.chooser.one_of([0, 1, 2, 8, 8]);
         if count > 0 {
@@ -138,8 +147,8 @@ impl Script {
         }
     }
 
-    /// Delivers the leader's entries and their acknowledgments, as far as the depth allows. It
-    /// may need several round trips to find the entries that its followers lack.
+    /// Delivers the leader's entries and their acknowledgments, as far as the depth allows. The
+    /// leader may need several round trips to find the entries that its followers lack.
     fn exchange(&mut self, term: &Term) {
         if term.depth < Depth::Entries {
             return;
@@ -149,6 +158,7 @@ impl Script {
 
         let round_trips = self.chooser.one_of([1, 1, 2, 3]);
         for remaining in (0..round_trips).rev() {
+            // `release 1` delivers only the oldest held message, and a plain `release` all.
             let count = if self.chooser.chance(SOMETIMES) {
                 "1"
             } else {
@@ -180,7 +190,8 @@ impl Script {
             self.add(format!("write 1 at {}", spaced(&self.belief.deposed)));
         }
 
-        // Reads may add entries, and a rival's backlog should sometimes remain the longer log.
+        // Read from the majority only in the last term or before a crash. A read may add log
+        // entries, and a rival's pending writes should sometimes remain the longer log.
         if term.is_last {
             let reader = self.chooser.one_of(term.group());
             self.add(format!("read all at {reader}"));
@@ -190,7 +201,8 @@ impl Script {
         self.add("gate all");
     }
 
-    /// Sometimes delivers the old messages between an outsider and a node of `term`.
+    /// Sometimes delivers the old messages between a node of the majority of `term` and another
+    /// one.
     fn maybe_deliver_late(&mut self, term: &Term) {
         if !self.chooser.chance(SOMETIMES) {
             return;
@@ -219,7 +231,8 @@ impl Script {
         }
     }
 
-    /// Writes the crash that ends the frozen `term`, and sometimes decides about its held messages.
+    /// Writes the crash that ends the frozen `term`, if it has one. Sometimes also delivers the
+    /// held votes, or drops the candidate's held messages.
     pub(super) fn end_of_term(&mut self, term: &Term) {
         if let Some(crash) = &term.crash {
             self.add(format!(
@@ -248,7 +261,7 @@ impl Script {
         self.belief.suspects.insert(candidate);
     }
 
-    /// Sometimes proposes removals to the leader of `term`, in one change or in overlapping ones.
+    /// Sometimes asks the leader of `term` to remove members, in one change or in overlapping ones.
     fn maybe_propose(&mut self, term: &Term) {
         let is_first_term = self.belief.last_voters.is_empty();
         if !self.changes_members || !(is_first_term || self.chooser.chance(HALF_THE_TIME)) {

@@ -1,4 +1,5 @@
-//! A generated round, as a plan stores it before the run.
+//! The inputs from which one round of steered elections is generated. A plan stores these, because
+//! the round's steps are chosen only during the run.
 
 use serde::{Deserialize, Serialize};
 
@@ -15,12 +16,12 @@ pub struct TermSettings {
     /// The optional moves that the target and the machine support.
     #[serde(default)]
     pub(crate) moves: Vec<Move>,
-    /// Whether further rounds follow, if this is the last one that its episode lists.
+    /// Whether the episode may add further rounds at run time, after the last one in its plan.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) extends: bool,
 }
 
-/// An action that the generator can do without.
+/// A fault or command that the generator uses only if the target and the machine support it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Move {

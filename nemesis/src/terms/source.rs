@@ -1,4 +1,7 @@
-//! Decides, from the result of each election, which part of a generated round comes next.
+//! Feeds a generated round to the engine, one step at a time.
+//!
+//! A round has an opening, several *terms* (an election and the leadership after it), and an
+//! ending. The steps are written part by part, because each election's result decides what follows.
 
 use super::{
     belief::Member,
@@ -11,7 +14,7 @@ use crate::{
     step::Step,
 };
 
-/// The number of lost elections that a round repeats with another candidate.
+/// The number of failed elections that a round repeats with another candidate.
 const REPLACEMENTS: usize = 2;
 
 /// The part of a round whose steps are being executed.
@@ -40,7 +43,9 @@ impl TermSource {
     /// Creates a round for `size` nodes, at least three. Its steps count from `first_number`.
     pub fn new(settings: &TermSettings, size: u16, first_number: usize) -> Self {
         let mut script = Script::new(settings, size);
-        // Each further term is likely to settle a change of the members before the ending tests it.
+        // The number of terms is drawn from a list, in which repeated values are more likely. A
+        // round that changes the members gets fewer, because each further term is likely to
+        // complete or undo the change before the ending tests it.
         let steered_terms = if script.changes_members {
             [1, 1, 1, 2, 3]
         } else {
@@ -69,7 +74,7 @@ impl TermSource {
         self.taken
     }
 
-    /// Writes the next part. `is_met` is the outcome of the last step of the current one.
+    /// Writes the steps of the next part. `is_met` is true if the last step succeeded.
     fn advance(&mut self, is_met: bool) {
         let finished = std::mem::replace(&mut self.part, Part::Leadership);
         match finished {
@@ -83,7 +88,8 @@ impl TermSource {
     /// Begins with the current leader's term, or else with a steered election.
     fn begin_first_term(&mut self) {
         let script = &mut self.script;
-        // Only a leader that has committed an entry should accept a change of the members.
+        // A round that changes the members always begins with the current leader, because only a
+        // leader that has committed an entry should accept such a change.
         if let Some(leader) = script.belief.leader
             && (script.changes_members || script.chooser.chance(HALF_THE_TIME))
         {
@@ -126,7 +132,8 @@ impl TermSource {
         script.end_disk_stall();
         script.belief.note_defeat(term.candidate, &term.voters);
 
-        // After a proposal, it is unknown which other node could win.
+        // In a round that changes the members, it is unknown which other node could win, so the
+        // round goes straight to its ending.
         if self.replacements_left > 0 && !script.changes_members {
             self.replacements_left -= 1;
         } else {
