@@ -1,4 +1,7 @@
-//! Episodes: each repeats one situation for several rounds, at the pace of the cluster.
+//! Episodes: each repeats one dangerous situation several times, at the pace of the cluster.
+//!
+//! A *theme* describes the situation as steps with random choices. A *round* is one attempt at it,
+//! with those choices made. The *packer* plans the episodes of a run, and the *player* runs them.
 //!
 //! ```text
 //!  Theme ──packer──▶ Episode ──player──▶ EpisodeRecord

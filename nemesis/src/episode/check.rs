@@ -1,4 +1,8 @@
-//! Validates episodes before they run, with example nodes for their placeholders.
+//! Validates episodes before they run: each step must be possible, and a correct cluster must be
+//! able to survive the faults.
+//!
+//! An episode has a setup and several rounds of steps. Placeholders such as `$leader` are known
+//! only at run time, so the checks use example nodes for them.
 
 use std::collections::BTreeMap;
 
@@ -20,6 +24,7 @@ pub(super) struct Checker<'a> {
     pub(super) faults: Vec<Injected>,
     /// The index in `faults` of the first one with each name.
     first_named: BTreeMap<String, usize>,
+    /// The clock faults and membership changes that may still be active.
     exclusive: Vec<ExclusiveFault>,
 }
 
@@ -141,7 +146,7 @@ impl<'a> Checker<'a> {
     fn heal(&mut self, heal: &Heal) -> Result<(), String> {
         let current_round = self.round;
         match heal {
-            // The faults of the setup outlast the rounds.
+            // Within a round, `heal all` keeps the faults of the setup, which is round 0.
             Heal::All => self
                 .exclusive
                 .retain(|fault| fault.round == 0 && current_round > 0),
@@ -177,7 +182,7 @@ impl<'a> Checker<'a> {
             return Err(format!("the name `{EARLIER}` is reserved; choose another"));
         }
 
-        // Only proposals may overlap each other.
+        // Two exclusive faults of one class must not overlap, except for two `propose` faults.
         let class = fault.class();
         let is_proposal = fault.is_proposal();
         let conflicts = |earlier: &ExclusiveFault| {
@@ -270,6 +275,7 @@ pub fn possible_faults(
     let mut checkers = check_episodes(episodes, model)?;
     let faults = as_plan(&checkers);
     if repeat {
+        // Append the first episode, to check that it is also safe after the last one.
         checkers.extend(checkers.first().cloned());
     }
     let unsurvivable = unsurvivable(&checkers, model);
@@ -279,9 +285,10 @@ pub fn possible_faults(
     })
 }
 
-/// Returns the reason why a correct cluster might not survive the faults, if there is one. These
-/// are the rules of the [`atlas`], except that the engine replaces its margins of time by waiting
-/// until all nodes have caught up.
+/// Returns the reason why a correct cluster might lose data under the faults, if there is one.
+///
+/// The rules are those for schedules, in [`atlas`]. Its minimum times between faults do not apply,
+/// because the engine instead waits for all nodes to catch up before it damages a disk.
 fn unsurvivable(checkers: &[Checker<'_>], model: &ClusterModel) -> Option<String> {
     fault_after_damage(checkers)
         .or_else(|| all_faults(checkers).find_map(uncontrolled_data_loss))

@@ -1,4 +1,5 @@
-//! The choices within a theme's line: `{a|b}` and `{1..8}`.
+//! Expands the random choices in a line of a theme (the template of an episode): `{a|b}` is one of
+//! the alternatives, and `{1..8}` is a number in that range.
 
 use std::ops::RangeInclusive;
 
@@ -53,8 +54,8 @@ pub(super) fn choose(line: &str, rng: &mut ChaCha8Rng) -> Result<String, String>
 /// Returns `line` with each combination of its alternatives, and of the ends of its ranges. For
 /// example, `wait ok {0..8}` gives `wait ok 1` and `wait ok 8`.
 ///
-/// Zero is left out unless it is the only option. A theme may offer it to a step that rejects it,
-/// because the writer then chooses again.
+/// These variants are used to validate a theme. Zero is left out unless it is the only option,
+/// because it is no error: if a step rejects a zero, the line's choices are made again.
 pub(super) fn variants(line: &str) -> Result<Vec<String>, String> {
     let mut variants = vec![String::new()];
     for part in parts(line)? {

@@ -1,4 +1,7 @@
-//! Predicts the length of a run from the episodes that it has played.
+//! Predicts the length of a run, and limits the time that one slow episode may take.
+//!
+//! Each episode has an estimate from before the run. The estimates of the remaining episodes are
+//! scaled by how much faster or slower the finished ones were.
 
 use std::time::Duration;
 
@@ -14,7 +17,7 @@ const PRIOR_SHARE: f64 = 0.125;
 pub struct Forecast {
     /// The estimate of each episode.
     estimates: Vec<Duration>,
-    /// Whether an episode that is slow gives up its remaining rounds.
+    /// Whether each episode is limited to a share of the run, and skips its rounds beyond that.
     has_shares: bool,
     /// The estimate of the rounds that have been played.
     estimated: Duration,
@@ -43,6 +46,8 @@ impl Forecast {
     /// Returns the expected length of the episodes after the one at `index`.
     pub(super) fn time_after(&self, index: usize) -> Duration {
         let later: Duration = self.estimates.iter().skip(index + 1).sum();
+        // The scale is measured time over estimated time. Adding `prior` to both keeps it near 1
+        // until enough of the run has been measured.
         let prior = self.estimates.iter().sum::<Duration>().mul_f64(PRIOR_SHARE);
         if prior.is_zero() {
             return later;
@@ -50,8 +55,8 @@ impl Forecast {
         later.mul_f64((self.measured + prior).div_duration_f64(self.estimated + prior))
     }
 
-    /// Returns the time for the rounds of the episode at `index`, if it is limited. One that
-    /// stays within its own estimate is not slow.
+    /// Returns the time that the rounds of the episode at `index` may take, or `None` if there is
+    /// no limit. An episode always gets at least its own estimate.
     pub(super) fn allowance(&self, index: usize) -> Option<Duration> {
         let others = self.measured + self.time_after(index);
         let own = *self.estimates.get(index)?;

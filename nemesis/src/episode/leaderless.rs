@@ -1,17 +1,20 @@
-//! Steps for targets that have no leader, or whose status does not name it.
+//! Adapts the steps of a theme to targets that have no leader, or do not report which node it is.
 
 use crate::step::{Condition, Step, StepTime};
 
 /// The reason why a step or a theme does not apply.
 pub(super) const NO_LEADER: &str = "the target has no leader";
 
+/// The time of one typical election. The unit is a tenth of an election.
 const ONE_ELECTION: StepTime = StepTime::Elections(10);
 
-/// Adapts `step` to a group that does not report its leader.
+/// Adapts `step` to a group of nodes that does not report its leader, by replacing a wait for a
+/// leader with something observable. Fails if the step is an `expect` about the leader.
 pub(super) fn without_leader_reports(step: Step, serves_clients: bool) -> Result<Step, String> {
     use Condition::{Leader, LeaderIs, LeaderIsNot};
     match step {
-        // Writes may not depend on this group, and would then end its faults immediately.
+        // If the group serves no clients, writes may succeed without it. A wait for a write would
+        // then end immediately, so wait for the length of an election instead.
         Step::Wait {
             until: Leader | LeaderIs(_) | LeaderIsNot(_),
             ..

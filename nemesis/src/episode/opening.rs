@@ -8,8 +8,9 @@ use rand::{SeedableRng, rngs::ChaCha8Rng};
 use super::{round::Episode, subject::Subject, theme::Theme, writer::Writer};
 use crate::step::Step;
 
-/// The number of seeds after which the turns skip a theme. Random seeds are never multiples of 3,
-/// so with a fixed cycle of 12 or 15 themes, a third of them would never come first.
+/// The number of seeds after which the rotation skips one theme. Random seeds are never multiples
+/// of 3. If the number of themes is such a multiple, a rotation without skips would therefore never
+/// begin with a third of them.
 const SEEDS_PER_SKIP: u64 = 1000;
 
 /// Moves the episode whose turn it is at `seed` to the front. Seed 1 keeps the default order.
@@ -19,7 +20,8 @@ pub(super) fn begin_with_theme_of_seed(
     subject: &Subject<'_>,
     seed: u64,
 ) {
-    // An extension depends on the time that the earlier episodes took.
+    // Two kinds of theme cannot come first: one that damages disks must come last, and one that
+    // `extends` adds rounds in proportion to the time that the earlier episodes took.
     let movable = themes
         .iter()
         .filter(|theme| !theme.must_come_last() && !theme.extends);
@@ -35,6 +37,8 @@ pub(super) fn begin_with_theme_of_seed(
 
     let (theme, position) = candidates[turn(seed, candidates.len())];
     episodes[..=position].rotate_right(1);
+    // Times such as `0.5 elections` rely on an election that an earlier episode has measured. There
+    // is now no earlier episode, so this one begins with an election of its own.
     if position > 0 && theme.relies_on_earlier_election() {
         episodes[0].setup.splice(..0, measured_election(subject));
     }
@@ -47,7 +51,8 @@ fn turn(seed: u64, count: usize) -> usize {
     usize::try_from(turn).expect("the remainder is less than a length")
 }
 
-/// Returns the steps that measure an election, or none if no theme could have measured one.
+/// Returns steps that cause one election, so that its length is measured. The list is empty if the
+/// target has no group of nodes whose elections can be observed.
 fn measured_election(subject: &Subject<'_>) -> Vec<Step> {
     let topology = &subject.model.topology;
     // If no node reports its leadership, a gap in the responses indicates an election.

@@ -1,7 +1,10 @@
 //! Divides the time of a run among its episodes, by the measured length of their rounds.
 //!
-//! The packer knows only the target's timeouts. The first rounds show the system's real pace, long
-//! before the time limit would cut off a required episode and leave the run undecided.
+//! A *round* is one repetition of an episode's steps. A run is undecided if its time limit cuts off
+//! a *required* episode. The plan is based only on the target's timeouts, whereas the first rounds
+//! show the system's real pace. Optional rounds are skipped if that pace leaves too little time.
+//!
+//! An episode is *extended* if it gets more generated rounds than the plan lists.
 
 use std::time::Duration;
 
@@ -32,8 +35,9 @@ pub(super) struct Pace {
 }
 
 impl Pace {
-    /// Starts measuring a run that began at `start_ns`, and is cut off after its plan's `limit`,
-    /// or after an earlier `cutoff` that excuses the required episodes.
+    /// Starts measuring a run that began at `start_ns`. `limit` is the plan's time limit, within
+    /// which the required episodes must fit. `cutoff` is a limit on the whole run. It excuses the
+    /// episodes that it cuts off, so it affects only extensions.
     pub(super) fn new(limit: Option<Duration>, cutoff: Option<Duration>, start_ns: u64) -> Self {
         let end = limit.into_iter().chain(cutoff).min();
         Self {
@@ -80,8 +84,9 @@ impl Pace {
             return true;
         }
 
-        // An optional round must leave time for the reserved ones. Their mean length includes the
-        // recoveries between episodes.
+        // An optional round must leave time for the reserved ones. Assume that it is as long as the
+        // longest round so far, and that they have the mean length, including the recoveries
+        // between episodes.
         let reserved = (elapsed / self.rounds * self.reserved_rounds).mul_f64(MARGIN);
         elapsed + self.longest_round + reserved <= limit
     }

@@ -1,4 +1,8 @@
-//! The packer, which turns themes into the episodes of one run, and owns its budget of time.
+//! Turns themes into the episodes of one run, with as many rounds as fit the run's time.
+//!
+//! A *theme* is a template for the steps of one dangerous situation. An *episode* repeats those
+//! steps in several *rounds*. A *pass* has one episode of each theme, and a long run has several
+//! passes. An *estimate* is a length predicted from the target's timeouts.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -26,7 +30,8 @@ const PLANNED_MAX: Duration = Duration::from_secs(1200);
 /// The cluster size for which themes state their rounds. A round costs CPU time for each pair of
 /// nodes, so a larger cluster gets fewer.
 const DEFAULT_NODES: usize = 3;
-/// The fewest rounds to which a required theme is reduced. One could fail to count by chance.
+/// The fewest rounds to which a required theme is reduced. The run is undecided unless one of its
+/// rounds has its intended effect, and a single round could miss that by chance.
 pub(super) const ROUNDS_MIN: usize = 2;
 /// The mean number of terms in a generated round.
 const ELECTIONS_PER_GENERATED_ROUND: u32 = 3;
@@ -80,6 +85,7 @@ pub fn pack(themes: &[Theme], subject: &Subject<'_>, budget: Budget, seed: u64) 
 
 /// Gives each episode the next shard, so that a theme acts on another one with each seed.
 fn take_turns_of_shards(episodes: &mut [Episode], seed: u64) {
+    // The seed's lowest byte selects the first shard. The index wraps around at run time.
     let [first, ..] = seed.to_le_bytes();
     for (episode, turn) in episodes.iter_mut().zip(u16::from(first)..) {
         episode.shard = Some(turn);
@@ -107,7 +113,8 @@ struct Position {
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Rank {
     must_come_last: bool,
-    /// An extension depends on the time that the earlier episodes took, so it follows them.
+    /// Such an episode adds rounds in proportion to the time of the earlier ones, so it follows
+    /// them.
     extends: bool,
     theme_index: u64,
 }
@@ -121,10 +128,11 @@ impl Packer<'_> {
             return self.shorten_default_run(&packed.episodes);
         }
 
+        // Leave out the time for the rounds that are added during the run.
         let listed_time = budget
             .time
             .map(|time| time / extension_factor(&packed.episodes));
-        // A fast system takes half of the estimate.
+        // A fast system needs only half of the estimate, so plan for twice the time.
         let wanted = listed_time.map(|time| (2 * time).min(PLANNED_MAX));
         // The share of each theme's rounds for which there is time.
         let share = wanted
@@ -150,6 +158,7 @@ impl Packer<'_> {
             self.estimate(own.map_or(&[], std::slice::from_ref))
         };
         let nodes = self.subject.model.topology.count();
+        // The cost of a round grows with the square of the cluster's size; see `DEFAULT_NODES`.
         let share_max = ratio(DEFAULT_NODES, nodes.into()).powi(2);
 
         self.write_pass(0, |theme| {
@@ -187,7 +196,9 @@ impl Packer<'_> {
 
     /// Generates one episode of each theme, with its `share` of its rounds.
     fn write_pass(&self, pass: u64, share: impl Fn(&Theme) -> f64) -> Packed {
-        // Random faults are chosen last, so that they can add the varieties that the others lack.
+        // Themes with random faults are written last, so that they can add the varieties (kinds of
+        // fault and shapes of partition) that the others lack. `seen` collects the varieties so
+        // far.
         let mut themes = Vec::from_iter((0_u64..).zip(self.themes));
         themes.sort_by_key(|(_, theme)| theme.has_line("inject random"));
 
@@ -208,7 +219,8 @@ impl Packer<'_> {
             };
             episode.required |= self.budget.is_named;
 
-            // A fault at a protocol event may never happen, and a stall does not count as a pause.
+            // Faults that wait for a protocol event do not count as seen. The event may never
+            // happen, and stalling one thread there does not test what a pause of the node does.
             let certain = faults.iter().filter(|fault| !fault.holds_event());
             for variety in certain.map(variety) {
                 if !seen.contains(&variety) {
@@ -230,7 +242,8 @@ impl Packer<'_> {
         }
     }
 
-    /// Writes an episode of `theme` for the first group that it applies to.
+    /// Writes an episode with `share` of the rounds of `theme`, for the first group of nodes that
+    /// the theme applies to. Fails with a reason if there is none.
     fn write(
         &self,
         theme: &Theme,
@@ -243,11 +256,13 @@ impl Packer<'_> {
             return Err("it must come last, so it cannot repeat among other themes".to_owned());
         }
 
-        // Seed 1 begins with turn 0. Each later seed or pass is one turn further.
+        // The turn rotates the theme's groups and alternatives. Seed 1 begins with turn 0, and each
+        // later seed or pass is one turn further.
         let turn = self.seed.wrapping_sub(1).wrapping_add(position.pass);
         let mut result = Err("no fault can affect any group of nodes".to_owned());
         for group in self.groups_for(theme, turn.wrapping_add(position.index)) {
             let mut rng = ChaCha8Rng::seed_from_u64(self.seed);
+            // Each episode has its own random stream, so that its choices do not shift the others'.
             rng.set_stream(position.pass << 32 | position.index);
             // Only a run without a set time must have every variety of fault.
             let seen = self.budget.time.is_none().then(|| seen.to_vec());
@@ -272,7 +287,8 @@ impl Packer<'_> {
         if theme.needs_election() {
             groups.sort_by_key(|group| !topology.reports_leader(group));
         }
-        // The other themes may all go to coordinators, so this one provides the run's failover.
+        // A run must fail over a group that stores data. The other themes may all act on groups
+        // that only coordinate, so a required theme prefers the data groups.
         if theme.needs_election() && theme.required {
             let data_groups = topology.data_groups_with_failover();
             groups.sort_by_key(|group| !data_groups.contains(group));
@@ -283,7 +299,8 @@ impl Packer<'_> {
 
 /// Returns the whole number that is nearest to `share` of the theme's rounds, within its minimum.
 fn reduced_rounds(theme: &Theme, share: f64) -> usize {
-    // Tests whether (rounds + 1/2) / theme.rounds > share.
+    // Round to the nearest number without converting a float: find the smallest `rounds` for which
+    // (rounds + 1/2) / theme.rounds > share.
     let is_within_half_a_round = |rounds: &usize| ratio(2 * rounds + 1, 2 * theme.rounds) > share;
     match (1..theme.rounds).find(is_within_half_a_round) {
         Some(rounds) if theme.required => rounds.max(ROUNDS_MIN),
@@ -302,7 +319,8 @@ pub(super) fn ratio(part: usize, whole: usize) -> f64 {
     part as f64 / whole as f64
 }
 
-/// Returns the factor by which added rounds lengthen `episodes`. [`estimate`] omits them.
+/// Returns the factor by which rounds that are added during the run lengthen `episodes`. They may
+/// take as long as all others together, and [`estimate`] omits them.
 pub fn extension_factor(episodes: &[Episode]) -> u32 {
     if episodes.iter().any(Episode::extends) {
         2
@@ -318,7 +336,21 @@ pub fn estimate(episodes: &[Episode], election: Duration, restart: Duration) -> 
     let election = election / 3;
     let restart = restart / 20;
 
-    let cost = |step: &Step| match step {
+    let cost = |step: &Step| estimate_step(step, election, restart);
+
+    let rounds = episodes.iter().flat_map(|episode| &episode.rounds);
+    let lengths = rounds.map(|round| match round.terms {
+        Some(_) => ELECTIONS_PER_GENERATED_ROUND * election,
+        None => round.steps.iter().map(cost).sum(),
+    });
+    let recoveries = episodes.iter().map(|_| restart);
+    lengths.chain(recoveries).sum()
+}
+
+/// Estimates the time of `step`, given the typical lengths of an `election` and a `restart`.
+/// The fractions are rough guesses, for example that a wait takes half of its time limit.
+fn estimate_step(step: &Step, election: Duration, restart: Duration) -> Duration {
+    match step {
         Step::Wait { until, limit } => match limit {
             WaitLimit::System if matches!(until, Condition::LeaderIsNot(_)) => election,
             WaitLimit::System => election / 3,
@@ -335,13 +367,5 @@ pub fn estimate(episodes: &[Episode], election: Duration, restart: Duration) -> 
         Step::Sleep(time) => time.length(election),
         Step::Await(_) | Step::Heal(_) => restart / 2,
         Step::Let { .. } | Step::Inject { .. } | Step::Workload(_) => Duration::ZERO,
-    };
-
-    let rounds = episodes.iter().flat_map(|episode| &episode.rounds);
-    let lengths = rounds.map(|round| match round.terms {
-        Some(_) => ELECTIONS_PER_GENERATED_ROUND * election,
-        None => round.steps.iter().map(cost).sum(),
-    });
-    let recoveries = episodes.iter().map(|_| restart);
-    lengths.chain(recoveries).sum()
+    }
 }

@@ -1,4 +1,8 @@
-//! Gives the rounds of episodes to the engine, and records their results.
+//! Runs episodes: gives their steps to the engine, and records the results.
+//!
+//! An episode has a setup and several *rounds*, each of which is one attempt at a situation. A
+//! round either lists its steps, or has them generated during the run. Optional rounds are skipped
+//! if the run is short of time ([`Pace`]), or if the episode has used up its share ([`Forecast`]).
 
 #[cfg(test)]
 mod tests;
@@ -76,6 +80,7 @@ pub fn play(
         }
 
         player.step_number = 1 + episodes[..index].iter().flat_map(Episode::steps).count();
+        // An episode that adds rounds during the run is limited by `Pace` instead.
         let allowance = forecast.allowance(index).filter(|_| !episode.extends());
         let now = Duration::from_nanos(player.engine.now_ns());
         player.share_end = allowance.map(|time| now + time);
@@ -135,6 +140,7 @@ impl Player<'_, '_> {
         episode: &Episode,
         records: &mut Vec<RoundRecord>,
     ) -> Result<(), Break> {
+        // The setup is round 0.
         self.play_listed(0, &episode.setup)?;
 
         let mut rounds = (1..).zip(episode.playable_rounds()).peekable();
@@ -146,12 +152,14 @@ impl Player<'_, '_> {
             self.pace
                 .note_round(&round, Duration::from_nanos(end_ns - start_ns));
 
+            // Generated rounds consist of steered elections, so they are useless if steering has
+            // proved impossible. The next round is assumed to take as long as this one.
             let is_futile = |next: &Round| next.terms.is_some() && self.engine.is_steering_futile();
             let is_last = rounds.peek().is_none_or(|(_, next)| is_futile(next))
                 || !self.pace.admits(episode, number + 1, end_ns)
                 || !self.fits_share(episode, number + 1, end_ns - start_ns);
-            // A round that ends at a new leader leaves the check for service to the next round, and
-            // the last round has none.
+            // `play_listed` may have left the wait for a successful write to the next round. There
+            // is no next round, so wait now.
             if is_last && result.is_ok() {
                 result = self.engine.await_service_under_open_faults();
             }
@@ -194,8 +202,9 @@ impl Player<'_, '_> {
         result
     }
 
-    /// Plays one round, and then demands service under its faults. A round that ends at a new
-    /// leader leaves that to the next one, which may remove this leader before it has served.
+    /// Plays a round of `steps`, and then waits for a successful write if the cluster should
+    /// tolerate the remaining faults. That wait is skipped if the steps end by waiting for a
+    /// leader, so that the next round can remove this leader before its first write.
     fn play_listed(&mut self, number: usize, steps: &[Step]) -> Result<(), Break> {
         let mut source = ListedSteps::new(steps, self.step_number);
         self.step_number += steps.len();

@@ -1,4 +1,8 @@
-//! The faults that a theme leaves to the packer: random ones, and those that the target declares.
+//! The lists of faults behind steps such as `inject random network` and `inject declared`.
+//!
+//! Such a step names a *pool* instead of a fault, and gets the pool's next fault when its episode
+//! is planned. *Declared* faults are the target's own: custom faults, admin operations and
+//! upgrades.
 
 use std::{collections::BTreeSet, mem};
 
@@ -28,7 +32,8 @@ pub(super) enum Pool {
 }
 
 impl Pool {
-    /// All pools. One whose name begins with that of another comes first.
+    /// All pools. `declared move` must precede its prefix `declared`, because [`Self::split`] takes
+    /// the first match.
     const ALL: [Self; 5] = [
         Self::Network,
         Self::Node,
@@ -59,7 +64,8 @@ impl Pool {
         matches!(self, Self::Network | Self::Node)
     }
 
-    /// Returns the pool's faults for `group`, with the first one last.
+    /// Returns the pool's faults for `group` in reverse order, so that the caller can pop them.
+    /// `turn` varies the declared faults between episodes.
     pub(super) fn faults(
         self,
         model: &ClusterModel,
@@ -84,7 +90,7 @@ impl Pool {
     }
 }
 
-/// The properties by which coverage distinguishes faults.
+/// The properties by which faults count as different when a run tries to include each sort.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Variety {
     kind: FaultKind,
@@ -94,6 +100,8 @@ pub(super) struct Variety {
 
 pub(super) fn variety(fault: &FaultSpec) -> Variety {
     let shape = match &fault.action {
+        // Isolating a leader has the same shape as isolating any node. The node is arbitrary,
+        // because only the variant is kept.
         ActionSpec::Partition(Shape::IsolateLeader | Shape::IsolateLeaders) => {
             Some(mem::discriminant(&Shape::Isolate(Node(1))))
         }
@@ -106,9 +114,8 @@ pub(super) fn variety(fault: &FaultSpec) -> Variety {
     }
 }
 
-/// Returns one fault on `group` from each generator of `swarm` that acts on the network, or from
-/// each of the others, in random order. Damage and membership changes are left out, because they
-/// must not overlap arbitrary faults.
+/// Returns one random fault on `group` from each fault generator of the `swarm` nemesis, in random
+/// order. `is_network` selects the partitions and packet faults, or else all others.
 fn random(
     model: &ClusterModel,
     group: &str,
@@ -158,6 +165,8 @@ fn healthy_view(model: &ClusterModel, group: &str) -> ClusterView {
         all_available: true,
         unsyncable: expendable.clone(),
         expendable,
+        // This and `all_caught_up` are false to rule out membership changes and disk damage, which
+        // must not overlap arbitrary faults.
         has_original_members: false,
         clocks_are_correct: true,
         all_caught_up: false,

@@ -4,7 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::engine::{Halt, Outage, RoundRecord};
 
-/// One execution of an episode. Times are in nanoseconds on the harness's clock.
+/// One execution of an episode, which repeats the steps of a theme in several rounds. Times are in
+/// nanoseconds on the harness's clock.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EpisodeRecord {
     /// The episode's position in the plan, from 1.
@@ -20,11 +21,11 @@ pub struct EpisodeRecord {
     pub end_ns: u64,
     /// The rounds that began.
     pub rounds: Vec<RoundRecord>,
-    /// The outage that ended the episode, if there was one.
+    /// The period without service that ended the episode, if there was one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outage: Option<Outage>,
-    /// Whether the cluster recovered only after a restart of the nodes whose clock a heal had
-    /// stepped back.
+    /// Whether the cluster recovered only after some nodes were restarted. Healing a clock fault
+    /// had set their clocks back, which delays their timers.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub needed_clock_restart: bool,
     /// The shards that did not serve again within the recovery bound.

@@ -1,7 +1,11 @@
-//! Chooses the alternatives and workloads that earlier seeds have played least.
+//! Spreads a theme's alternatives and workloads evenly over consecutive seeds.
+//!
+//! A theme's episodes are numbered across seeds, and that number is the episode's *turn*. Each
+//! choice takes the alternative that earlier turns have *played* (chosen) least. Ties go to the one
+//! played least under the same *settings*, such as the cluster size and the target's flags.
 //!
 //! A plan depends only on its seed, so nothing is read from earlier runs. Their choices are
-//! recomputed instead, from the start of a cycle of seeds. That assumes that each episode makes a
+//! recomputed instead, from the start of a *cycle* of turns. That assumes that each episode makes a
 //! choice equally often, so the counts are estimates for nested and unsupported alternatives.
 
 use rand::{SeedableRng, rngs::ChaCha8Rng, seq::SliceRandom};
@@ -21,7 +25,8 @@ pub fn seeds_of_cycle(seed: u64) -> impl Iterator<Item = u64> {
 pub(super) struct Turns {
     /// The turn with which the cycle began.
     first: u64,
-    /// For each episode, the number of settings that it shares with each one up to itself.
+    /// `shared[i][j]`, for `j <= i`, is the number of settings that have the same value in the
+    /// episodes `i` and `j` of the cycle.
     shared: Vec<Vec<usize>>,
 }
 
@@ -65,6 +70,7 @@ impl Turns {
         for row in &mut self.shared {
             value = rotation.play(row, &order);
             values.push(value);
+            // This episode now shares one more setting with each that chose the same value.
             for (shared, other) in row.iter_mut().zip(&values) {
                 *shared += usize::from(*other == value);
             }
@@ -75,11 +81,11 @@ impl Turns {
 
 /// The state of one choice among at least one alternative.
 pub(super) struct Rotation {
-    /// For each alternative, the number of times that each episode has played it.
+    /// `plays[a][i]` is the number of times that episode `i` has played the alternative `a`.
     plays: Vec<Vec<usize>>,
     /// The number of choices so far, including those of earlier cycles.
     uses: u64,
-    /// The hash of the choice's path in its theme.
+    /// A hash of the choice's position in its theme, which gives each choice its own tie-breaks.
     path: u64,
 }
 
@@ -124,6 +130,7 @@ impl Rotation {
     /// Plays an alternative, and breaks ties at random so that choices are not correlated.
     fn play_shuffled(&mut self, shared: &[usize]) -> usize {
         let count = self.plays.len();
+        // The order stays the same for `count` consecutive choices, and is then reshuffled.
         let mut rng = ChaCha8Rng::seed_from_u64(self.uses / count as u64);
         rng.set_stream(self.path);
         self.uses = self.uses.wrapping_add(1);
@@ -145,6 +152,7 @@ impl Rotation {
             }
         });
         let least = least.expect("a choice has an alternative");
+        // A row of `Turns` ends at its own episode, so its last index identifies that episode.
         self.plays[least][shared.len() - 1] += 1;
         least
     }

@@ -1,4 +1,8 @@
 //! Episodes and their rounds, as a plan stores them.
+//!
+//! A *theme* describes a dangerous situation, a *round* is one attempt at it, and an *episode* is a
+//! series of rounds. A round either lists its steps, or has settings from which they are generated
+//! during the run. An episode *extends* if the run may add further generated rounds.
 
 use serde::{Deserialize, Serialize};
 
@@ -18,7 +22,7 @@ const ADDED_ROUNDS_MAX: usize = 200;
 pub struct Episode {
     /// The name of the theme.
     pub theme: String,
-    /// Whether the run is undecided unless one of the rounds counts.
+    /// Whether the run is undecided unless one of the rounds counts toward fault coverage.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub required: bool,
     /// The components of a mixed workload that clients use. If it is empty, they use all.
@@ -87,6 +91,7 @@ impl Episode {
         }
     }
 
+    /// Returns the settings of the first round after the listed ones, if the episode extends.
     fn first_added(&self) -> Option<TermSettings> {
         self.rounds.last()?.terms.as_ref()?.successor()
     }
@@ -146,8 +151,9 @@ impl Round {
     }
 }
 
-/// Returns true if `steps` end by demanding a leader, so that the next round can remove it before
-/// it has acknowledged a write. That round, or the end of the episode, then demands the service.
+/// Returns true if the last condition or fault in `steps` is a wait for a leader without a time
+/// limit. Such a round does not wait for a write at its end, so that the next round can remove the
+/// new leader before it has acknowledged one.
 pub(super) fn ends_at_new_leader(steps: &[Step]) -> bool {
     use Condition::{Leader, LeaderIs, LeaderIsNot};
     let last = steps

@@ -1,4 +1,5 @@
-//! The system for which episodes are generated, and the requirements of themes that it meets.
+//! Describes the system under test to the code that plans episodes, and decides whether it meets
+//! the requirements of a theme (the template of an episode).
 
 use super::{
     leaderless::NO_LEADER,
@@ -10,11 +11,13 @@ use crate::fault::{ClusterModel, FaultSpec};
 pub struct Subject<'a> {
     /// Its roles and declared faults.
     pub model: &'a ClusterModel,
-    /// The groups on which a fault can have an effect.
+    /// The names of the groups of nodes on which a fault can have an effect.
     pub groups: Vec<&'a str>,
     /// The workloads among which an episode may choose.
     pub workloads: Vec<&'a str>,
-    /// The value of each setting, for each of [`seeds_of_cycle`](super::rotation::seeds_of_cycle).
+    /// The settings that vary with the seed, such as the cluster size. There is one row of values
+    /// for each of [`seeds_of_cycle`](super::rotation::seeds_of_cycle), so that a theme can prefer
+    /// combinations that earlier seeds have not tested.
     pub settings: Vec<Vec<String>>,
     /// Whether anything replaces a leader that fails.
     pub has_failover: bool,
@@ -35,8 +38,9 @@ impl Subject<'_> {
         }
     }
 
-    /// Returns true if the run is undecided unless a round of `theme` on `group` counts. Only a
-    /// group that serves without its leader guarantees an election.
+    /// Returns true if the run is undecided unless a round of `theme` on `group` has its effect. A
+    /// theme that needs an election is optional unless the group serves without its leader, because
+    /// only then must an election happen.
     pub(super) fn must_count(&self, theme: &Theme, group: &str) -> bool {
         theme.required && (self.fails_over(group) || !theme.needs_election())
     }

@@ -1,4 +1,7 @@
-//! Themes: the templates from which episodes are generated.
+//! Themes, as their TOML files describe them.
+//!
+//! A theme is a template: steps with random choices, which lead to one dangerous situation. An
+//! *episode* is generated from it, and repeats the steps in several *rounds*.
 
 use std::{fmt, num::NonZeroU8, ops::RangeInclusive};
 
@@ -26,8 +29,10 @@ pub struct Theme {
     pub name: String,
     /// A one-line description.
     pub summary: String,
+    /// The properties without which the theme does not apply to a target.
     #[serde(default)]
     pub(super) requires: Vec<Requirement>,
+    /// Whether the run is undecided unless one of the rounds counts toward fault coverage.
     #[serde(default)]
     pub(super) required: bool,
     /// Whether default runs have it only if the target reports protocol events.
@@ -38,6 +43,7 @@ pub struct Theme {
     #[serde(default)]
     pub(super) traffic: Traffic,
     pub(super) rounds: usize,
+    /// The steps before the first round. Their faults last for the whole episode.
     #[serde(default)]
     pub(super) setup: Vec<Item>,
     #[serde(default)]
@@ -54,6 +60,7 @@ pub struct Theme {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) enum Generator {
+    /// Steers a series of elections; see `crate::terms`.
     Terms,
 }
 
@@ -200,8 +207,8 @@ impl Theme {
         self.has_line("inject damage")
     }
 
-    /// Returns true if the theme has times such as `0.5 elections`, and its setup causes no
-    /// election by which they are measured.
+    /// Returns true if the theme has times such as `0.5 elections`, but causes no election in its
+    /// setup. It then relies on an earlier episode to have measured how long an election takes.
     pub(super) fn relies_on_earlier_election(&self) -> bool {
         let mut setup = self.setup.iter().flat_map(Item::lines);
         let has_own = setup.any(|line| line.starts_with("wait leader is not"));

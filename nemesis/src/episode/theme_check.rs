@@ -1,5 +1,7 @@
-//! Finds the errors in the steps of a theme. The writer skips each alternative that it cannot use,
-//! so it would treat an error as something that the target does not support.
+//! Finds mistakes in the steps of a theme (the template of an episode) when it is loaded.
+//!
+//! This cannot be left to the generation of an episode. That skips each alternative that it cannot
+//! use, so a typo would look like a fault that the target does not support.
 //!
 //! A node number that the cluster lacks is not an error, because the size of the cluster varies
 //! between runs.
@@ -82,7 +84,7 @@ fn check_step(step: &Step, defined: &Defined<'_>, model: &ClusterModel) -> Resul
         }
     }
 
-    // A fault from a pool has no notation to check.
+    // A step such as `inject random network` names a pool of faults, so there is no fault to parse.
     if matches!(step, Step::Inject { fault, .. } if Pool::split(&fault.to_string()).is_some()) {
         return Ok(());
     }

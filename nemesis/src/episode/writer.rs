@@ -1,8 +1,11 @@
-//! Writes one episode of a theme for one group of nodes: makes the theme's choices, and leaves out
-//! the alternatives that the target does not support.
+//! Generates one episode from a theme, for one group of nodes.
+//!
+//! A *theme* is a template of steps with choices, and an *episode* is several *rounds* of concrete
+//! steps. The writer makes the choices, and skips alternatives that the target does not support.
 //!
 //! A step such as `inject random network` takes its fault from a [`Pool`], which is refilled when
-//! it is empty. An item's *path hash* identifies its position within the theme.
+//! it is empty. A *variety* is a kind of fault, together with its shape if it is a partition. An
+//! item's *path hash* identifies its position within the theme.
 
 use std::collections::BTreeMap;
 
@@ -78,14 +81,15 @@ pub(super) struct Writer<'a> {
     checker: Checker<'a>,
     /// The steps of the setup or round that is being written.
     steps: Vec<Step>,
+    /// The earlier episodes of this theme, whose choices this one tries not to repeat.
     turns: Turns,
-    /// The state of each `any`.
+    /// For each `any` item, how often each alternative has been chosen.
     rotations: BTreeMap<AnyKey, Rotation>,
     /// The planned number of rounds.
     rounds: u64,
     /// The remaining faults of each pool, with the next one last.
     pools: BTreeMap<Pool, Vec<FaultSpec>>,
-    /// The varieties of faults that the plan has so far, if it must have all.
+    /// The varieties that the plan has so far, or `None` if it need not include every variety.
     seen: Option<Vec<Variety>>,
 }
 
@@ -162,7 +166,9 @@ impl<'a> Writer<'a> {
             self.write_items(items, STEPS_PATH)?;
             let is_last = rounds.len() + 1 >= count && !self.has_pending_faults();
 
-            // Every round must wait for the system, and the last one for an answered write.
+            // Every round needs a wait without a time limit, which follows the system's pace and
+            // detects an outage. In the last round, it must wait for a write. Add such a wait if it
+            // is missing.
             let checks_service = |step: &Step| match step {
                 Step::Wait {
                     until,
@@ -182,8 +188,8 @@ impl<'a> Writer<'a> {
         }
     }
 
-    /// Plans `count` rounds whose steps are generated during the run, from the moves that the
-    /// target supports.
+    /// Plans `count` rounds whose steps are generated during the run. The generator's optional
+    /// actions (*moves*) are limited to those for which an example step can be written.
     fn generated_rounds(&mut self, count: usize, extends: bool) -> Result<Vec<Round>, String> {
         TermSettings::check_topology(&self.subject.model.topology)?;
         self.write_line(TermSettings::ESSENTIAL)?;
@@ -221,7 +227,8 @@ impl<'a> Writer<'a> {
         Ok(self.steps)
     }
 
-    /// Returns the theme's best workload and one other. More would dilute each of them.
+    /// Returns the first of the theme's workloads that the run has, and one other. With more, each
+    /// would get too few operations.
     fn choose_workloads(&mut self, theme: &Theme) -> Vec<String> {
         let mut names = theme.workloads.clone();
         names.retain(|name| self.subject.workloads.contains(&name.as_str()));
@@ -255,7 +262,8 @@ impl<'a> Writer<'a> {
             Item::First { first } => self.first_success(first.len(), |writer, index| {
                 writer.write_item(&first[index], child_path(path, index as u64))
             }),
-            // Twice as many attempts as alternatives reach each one, wherever the rotation is.
+            // The rotation may repeat an alternative before it has offered all others. Twice as
+            // many attempts as alternatives are sure to reach each one.
             Item::Any { any } => self.first_success(2 * any.len(), |writer, _| {
                 let index = writer.next_alternative(path, any.len());
                 writer.write_item(&any[index], child_path(path, index as u64))
@@ -314,6 +322,7 @@ impl<'a> Writer<'a> {
 
     /// Adds the step `text`. Fails with the reason if the target does not support it.
     fn push(&mut self, text: &str) -> Result<(), String> {
+        // Take the fault from its pool, or else adapt the placeholders to the target.
         let text = match text.strip_prefix("inject ").and_then(Pool::split) {
             Some((pool, rest)) => format!("inject {}{rest}", self.next_fault(pool)?),
             None if is_empty_wait(text) => return Ok(()),
@@ -321,6 +330,7 @@ impl<'a> Writer<'a> {
             None => self.adapt_to_group(&leaderless::among_equals(text))?,
         };
 
+        // Reject or replace the conditions about a leader that this group cannot show.
         let mut step = text.parse()?;
         let topology = &self.subject.model.topology;
         if !topology.has_leader {
@@ -329,6 +339,7 @@ impl<'a> Writer<'a> {
             step = without_leader_reports(step, topology.serves_clients(self.group))?;
         }
 
+        // Checking the step appends its faults to the checker's list. Each must be possible here.
         let earlier_faults = self.checker.faults.len();
         self.checker
             .check_step(&step)
@@ -350,7 +361,8 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
-    /// Replaces the placeholders for fixed nodes, and limits the others to the group.
+    /// Replaces `$spare`, `$spares` and `$expendable` in `text` by their nodes. If the cluster has
+    /// several roles, also limits words such as `$leader` to the group, as `$leader of GROUP`.
     fn adapt_to_group(&self, text: &str) -> Result<String, String> {
         let topology = &self.subject.model.topology;
         let is_fault = text.starts_with("inject ") || text.starts_with("admin ");
@@ -386,6 +398,7 @@ impl<'a> Writer<'a> {
         let mut faults = self.pools.remove(&pool).unwrap_or_default();
         if faults.is_empty() {
             faults = pool.faults(model, self.group, self.turn, &mut self.rng);
+            // Keep the faults that the target supports, and that can be written as a step.
             faults.retain(|fault| {
                 let group = model
                     .topology
@@ -396,6 +409,7 @@ impl<'a> Writer<'a> {
         }
 
         if pool.is_random() {
+            // Unseen varieties sort last, so they are popped first.
             faults.sort_by_key(|fault| self.is_unseen(fault));
         }
         let next = faults.pop();
@@ -425,6 +439,7 @@ impl<'a> Writer<'a> {
 
 /// Returns the path hash of the item `index` within the item at `path`.
 fn child_path(path: u64, index: u64) -> u64 {
+    // A polynomial hash. The factor is an arbitrary prime, but changing it changes the plans.
     path.wrapping_mul(1021).wrapping_add(index)
 }
 
