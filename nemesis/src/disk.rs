@@ -63,7 +63,7 @@ use crate::{
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct DiskFaultId(pub u64);
 
-/// The rule for when directory entries become durable.
+/// The rule for when the creation, removal or renaming of a file becomes durable.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Directories {
@@ -107,7 +107,8 @@ pub trait Disks: Send + Sync {
         true
     }
 
-    /// Returns the crash points of the disks, if they are watched.
+    /// Returns the tracker of crash points, if the disks have one. A crash point is the moment just
+    /// before or after a disk operation, at which a fault can stop the node.
     #[doc(hidden)]
     fn crash_points(&self) -> Option<&Arc<crash_points::CrashPoints>> {
         None
@@ -135,7 +136,7 @@ pub trait Disks: Send + Sync {
     /// Fails if the fault is not installed.
     fn heal(&self, id: DiskFaultId) -> Result<u64, DiskError>;
 
-    /// Returns the installed disk faults.
+    /// Returns the ids of the installed disk faults.
     fn ailments(&self) -> Vec<DiskFaultId>;
 
     /// Corrupts the data on the disk of `node`, whose processes must have exited.
@@ -145,7 +146,8 @@ pub trait Disks: Send + Sync {
     /// Fails if the node has no disk, the disk holds nothing to damage, or it cannot be remounted.
     fn damage(&self, node: Node, damage: Damage, seed: u64) -> Result<Damaged, DiskError>;
 
-    /// Flips bits or truncates like [`Disks::damage`], at `aim`. Also returns the chosen place.
+    /// Flips bits or truncates like [`Disks::damage`], but only in the files and the part of a file
+    /// that the `Aim` selects. Also returns that selection, with any open choices filled in.
     #[doc(hidden)]
     fn damage_at(
         &self,

@@ -22,7 +22,7 @@ impl Allocation {
         self.allocated.total()
     }
 
-    /// Returns the number of bytes in `range` that have no space yet.
+    /// Returns the number of bytes in `range` for which no disk space is allocated yet.
     pub(super) fn missing(&self, range: &Range<u64>) -> u64 {
         let gaps = self.allocated.gaps(range);
         gaps.iter().map(|gap| gap.end - gap.start).sum()
@@ -75,6 +75,7 @@ impl Allocation {
             FileChange::Write { .. } => self.write(&change.dirtied(len), len),
             // As on ext4, this also frees a reservation beyond the end, even at the same length.
             FileChange::Resize(new) if *new <= len => self.free(&(*new..u64::MAX)),
+            // Punching a hole frees only the pages that it covers completely.
             FileChange::Zero(range) => {
                 self.free(&(range.start.next_multiple_of(PAGE_BYTES)..page_start(range.end)));
             }
@@ -82,7 +83,8 @@ impl Allocation {
         }
     }
 
-    /// Frees the space of the data that is no longer in `content`.
+    /// Recomputes the allocation after a power loss or damage has replaced the file's `content`.
+    /// Only the stored data and the reservations keep their space.
     pub(super) fn reset(&mut self, content: &Content) {
         self.allocated = self.reserved.clone();
         for range in content.stored_ranges() {

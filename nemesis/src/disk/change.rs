@@ -14,6 +14,7 @@ pub(super) struct Pending {
     pub(super) change: FileChange,
 }
 
+/// A change to the contents or the length of a file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum FileChange {
     Write {
@@ -22,7 +23,8 @@ pub(super) enum FileChange {
     },
     Resize(u64),
     Zero(Range<u64>),
-    /// The earlier writes were sent to the device, which has not flushed its cache since.
+    /// A marker that changes no data: the earlier writes were sent to the device, for example by
+    /// `O_DIRECT`. They become durable when the device next flushes its cache.
     Submit,
 }
 
@@ -44,8 +46,8 @@ impl FileChange {
         }
     }
 
-    /// Returns true if the change is ordered with directory changes. If it survives a power loss,
-    /// so do all earlier changes to the file.
+    /// Returns true if the change goes through the file system's journal, which orders it with
+    /// directory changes. If it survives a power loss, so do all earlier changes to the file.
     pub(super) fn is_journalled(&self) -> bool {
         !matches!(self, Self::Write { .. })
     }

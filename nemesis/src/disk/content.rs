@@ -144,6 +144,7 @@ impl Content {
         let Some(other) = other else {
             return self.differ(Some(&Self::new(&self.store)));
         };
+        // Count the bytes beyond the end of `other`, and then compare the part that both have.
         let mut differ = self.len.saturating_sub(other.len);
         let pages = self.pages.keys().chain(other.pages.keys());
         for page in pages.collect::<BTreeSet<_>>() {

@@ -1,5 +1,11 @@
 //! Counts the crash points that nodes pass, and holds a node at the one that a fault waits for.
 //!
+//! A *crash point* is the moment just before or after one kind of disk operation on one class of
+//! files, such as the fsync of a log. A node is *held* there so that a fault, such as a power loss,
+//! hits at exactly that moment. A fault waits either for a given point (`PointTrigger::Nth`), or
+//! for any that is *untested*, which means that no such fault has happened there
+//! (`PointTrigger::New`).
+//!
 //! A disk has one FUSE thread. It waits here without replying, so the calling thread stays in its
 //! system call and the node's later requests queue up in the kernel. A thread with an unanswered
 //! request cannot exit, so the wait ends as soon as the caller has a pending SIGKILL.
@@ -65,7 +71,7 @@ pub(crate) struct Trap {
     pub(crate) trigger: PointTrigger,
     /// For each node that may be held, the number of matching operations so far.
     pub(crate) nodes: BTreeMap<Node, u32>,
-    /// Faults of the same variety do not repeat each other's points.
+    /// A name for the sort of fault. Faults with the same name share their set of tested points.
     pub(crate) variety: String,
     pub(crate) seed: u64,
     /// Whether the nodes are starting, and so pass many new points that will not come again.
@@ -88,6 +94,7 @@ impl Trap {
             return true;
         }
         let is_eligible = is_rare || Instant::now() >= self.rare_until;
+        // Each point has a chance of `ACCEPTED_POINTS` in `untested`.
         is_eligible && draw % untested < ACCEPTED_POINTS
     }
 }
@@ -171,8 +178,9 @@ impl CrashPoints {
         Some((point.clone(), trap.held.clone().into_iter().collect()))
     }
 
-    /// Records that the thread `caller` of `node` passes a point, and holds it if a fault waits for
-    /// that. The disk must not be locked.
+    /// Records that the thread `caller` of `node` passes the point before `operation` on `path`, or
+    /// the one after it if `is_after`. Holds the thread if a fault waits for that point. The disk
+    /// must not be locked.
     ///
     /// # Errors
     ///
@@ -195,7 +203,8 @@ impl CrashPoints {
         loop {
             let is_armed = lock(&self.state).holds(id, node);
             if is_killed(caller) {
-                // The node's other threads withdraw their queued requests as they die.
+                // Give the node's other threads a moment to die, which withdraws their queued
+                // requests.
                 thread::sleep(HOLD_POLL);
                 // The kernel caches the result, so a completed operation must not report an error.
                 return if is_after { Ok(()) } else { Err(Errno::EIO) };
@@ -213,10 +222,12 @@ impl CrashPoints {
 }
 
 impl State {
+    /// Returns true if the fault `id` has not released `node` yet.
     fn holds(&self, id: u32, node: Node) -> bool {
         self.traps.contains_key(&id) || self.halted.get(&node) == Some(&id)
     }
 
+    /// Updates the set of files with unsynced writes, once the operation of `point` has completed.
     fn track_unsynced(&mut self, node: Node, point: &CrashPoint, path: &str) {
         use DiskOperation::{Fsync, Rename, Unlink, Write};
         let paths = self.unsynced.entry(node).or_default();
@@ -252,6 +263,7 @@ impl State {
             }
 
             let tested = self.tested.entry(trap.variety.clone()).or_default();
+            // A fault that waits for any untested point may choose this one.
             if trap.trigger == PointTrigger::New && is_recorded && !tested.contains(point) {
                 let untested = self.seen.len().saturating_sub(tested.len()).max(1) as u64;
                 let is_rare = self.seen[point] <= RARITY.max(self.passes_max / RARITY);
@@ -261,6 +273,7 @@ impl State {
                 }
             }
 
+            // Hold the node when it passes the fault's point for the `nth` time.
             if let PointTrigger::Nth(wanted, nth) = &trap.trigger
                 && wanted.matches(point, path)
                 && let Some(count) = trap.nodes.get_mut(&node)

@@ -24,6 +24,22 @@ use crate::{
 /// A deferred action that reverts one damage fault.
 pub(super) struct Undo(Box<dyn FnOnce(&mut Volume) + Send>);
 
+/// A regular file that can be damaged.
+struct DataFile {
+    path: String,
+    inode: u64,
+    /// The length of the file without its holes.
+    stored_bytes: u64,
+}
+
+/// The bits to flip in one byte of a file.
+struct ByteFlip {
+    path: String,
+    inode: u64,
+    offset: u64,
+    mask: u8,
+}
+
 /// Applies `damage` to the volume. Returns `None` if there is nothing to damage.
 ///
 /// The node was killed without a power loss, so all of its writes are made durable first, even
@@ -43,8 +59,12 @@ pub(super) fn damage(
     }
 }
 
-/// Flips bits in one file that `aim` matches, or truncates it, as [`damage`] does. Also returns the
-/// chosen place. Without a pattern, every class of files is equally likely, whatever its size.
+/// Flips bits in one file, or truncates it. `aim` may give a pattern for the file's path, and a
+/// region within the file. What it leaves open is chosen at random, and the completed aim is
+/// returned too.
+///
+/// Files with similar names form a class. Without a pattern, every class is equally likely,
+/// whatever its size.
 pub(super) fn damage_at(
     state: &mut DiskState,
     damage: Damage,
@@ -53,12 +73,13 @@ pub(super) fn damage_at(
 ) -> Option<((Damaged, Undo), Aim)> {
     let volume = &mut state.volume;
     settle(volume);
-    let files = files_with_data(volume)
-        .into_iter()
-        .filter_map(|(path, number, _)| {
-            Some((path, number, data_length(volume.file(number).ok()?)?))
-        });
-    let mut files: Vec<_> = files.collect();
+    // Preallocated files end in zeros, which hold no data. Regions refer to the part before those.
+    let mut files = Vec::new();
+    for DataFile { path, inode, .. } in files_with_data(volume) {
+        if let Some(length) = volume.file(inode).ok().and_then(data_length) {
+            files.push((path, inode, length));
+        }
+    }
 
     // Complete the aim with random choices. It is returned, so that it can be used again.
     let classes = BTreeSet::from_iter(files.iter().map(|(path, ..)| pattern_of(path)));
@@ -74,8 +95,13 @@ pub(super) fn damage_at(
 
     let done = if let Damage::BitFlip(bits) = damage {
         let masks = sample_bits(range.end - range.start, bits, rng).into_iter();
-        let places = masks.map(|(at, mask)| (path.clone(), *number, range.start + at, mask));
-        flip_all(volume, places.collect())
+        let flips = masks.map(|(at, mask)| ByteFlip {
+            path: path.clone(),
+            inode: *number,
+            offset: range.start + at,
+            mask,
+        });
+        flip_all(volume, flips.collect())
     } else {
         cut(volume, path, *number, rng.random_range(range))
     };
@@ -107,11 +133,15 @@ fn settle(volume: &mut Volume) {
     volume.lose_power(Keep::Nothing, &mut ChaCha8Rng::seed_from_u64(0));
 }
 
-/// Returns the path, inode number and stored byte count of each file that contains data.
-fn files_with_data(volume: &Volume) -> Vec<(String, u64, u64)> {
+/// Returns the files that contain any data.
+fn files_with_data(volume: &Volume) -> Vec<DataFile> {
     let files = volume.walk().into_iter().filter_map(|(path, number)| {
         let written = volume.file(number).ok()?.current().written();
-        (written > 0).then(|| (path.display().to_string(), number, written))
+        (written > 0).then(|| DataFile {
+            path: path.display().to_string(),
+            inode: number,
+            stored_bytes: written,
+        })
     });
     files.collect()
 }
@@ -119,33 +149,47 @@ fn files_with_data(volume: &Volume) -> Vec<(String, u64, u64)> {
 /// Flips `bits` distinct stored bits, chosen uniformly, or all stored bits if there are fewer.
 fn flip(volume: &mut Volume, bits: u16, rng: &mut ChaCha8Rng) -> Option<(Damaged, Undo)> {
     let files = files_with_data(volume);
-    let total_bytes: u64 = files.iter().map(|(_, _, written)| written).sum();
+    let total_bytes: u64 = files.iter().map(|file| file.stored_bytes).sum();
     if total_bytes == 0 {
         return None;
     }
-    let mut places = Vec::new();
+    // Positions refer to the stored bytes of all files, laid end to end. Find the file of each.
+    let mut flips = Vec::new();
     for (position, mask) in sample_bits(total_bytes, bits, rng) {
         let mut left = position;
-        for (path, number, written) in &files {
-            if left >= *written {
-                left -= written;
+        for candidate in &files {
+            if left >= candidate.stored_bytes {
+                left -= candidate.stored_bytes;
                 continue;
             }
-            let file = volume.file(*number).expect("the file was just listed");
-            let at = file.current().nth_stored(left);
-            let at = at.expect("the index is below the stored size");
-            places.push((path.clone(), *number, at, mask));
+            let file = volume
+                .file(candidate.inode)
+                .expect("the file was just listed");
+            let offset = file.current().nth_stored(left);
+            let offset = offset.expect("the index is below the stored size");
+            flips.push(ByteFlip {
+                path: candidate.path.clone(),
+                inode: candidate.inode,
+                offset,
+                mask,
+            });
             break;
         }
     }
-    Some(flip_all(volume, places))
+    Some(flip_all(volume, flips))
 }
 
-/// Flips the bits of each place, which is a path, its inode number, an offset and a mask.
-fn flip_all(volume: &mut Volume, places: Vec<(String, u64, u64, u8)>) -> (Damaged, Undo) {
+/// Applies `flips`. The undo restores only the bytes that still have their corrupted value.
+fn flip_all(volume: &mut Volume, flips: Vec<ByteFlip>) -> (Damaged, Undo) {
     let mut damaged = Damaged::default();
     let mut flipped = Vec::new();
-    for (path, number, at, mask) in places {
+    for ByteFlip {
+        path,
+        inode: number,
+        offset: at,
+        mask,
+    } in flips
+    {
         let file = volume.file_mut(number).expect("the file was just listed");
         let original = file.current().read(at, 1)[0];
         let corrupted = original ^ mask;
@@ -177,15 +221,16 @@ fn sample_bits(bytes: u64, bits: u16, rng: &mut ChaCha8Rng) -> BTreeMap<u64, u8>
     masks
 }
 
+/// Removes between one byte and one page from the end of a random file.
 fn truncate(volume: &mut Volume, rng: &mut ChaCha8Rng) -> Option<(Damaged, Undo)> {
     let files = files_with_data(volume);
     if files.is_empty() {
         return None;
     }
-    let (path, number, _) = &files[rng.random_range(0..files.len())];
-    let len = volume.file(*number).ok()?.current().len();
+    let chosen = &files[rng.random_range(0..files.len())];
+    let len = volume.file(chosen.inode).ok()?.current().len();
     let cut_at = len - rng.random_range(1..=len.min(PAGE as u64));
-    Some(cut(volume, path, *number, cut_at))
+    Some(cut(volume, &chosen.path, chosen.inode, cut_at))
 }
 
 /// Truncates the file `path`, whose inode is `number`, to `cut_at` bytes.
@@ -207,6 +252,7 @@ fn cut(volume: &mut Volume, path: &str, number: u64, cut_at: u64) -> (Damaged, U
     (damaged, Undo(Box::new(undo)))
 }
 
+/// Replaces the whole volume by `other`, which is a checkpoint or an empty volume.
 fn replace(volume: &mut Volume, other: Volume) -> (Damaged, Undo) {
     let damaged = difference(volume, &other);
     let before = std::mem::replace(volume, other);

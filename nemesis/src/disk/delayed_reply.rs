@@ -1,4 +1,8 @@
-//! Delays FUSE replies without blocking the file system's thread.
+//! Delays FUSE replies, as for a slow fsync, without blocking the file system's thread.
+//!
+//! Healing the fault *flushes* the replies, which sends them all immediately. A request may compute
+//! its delay just before a flush, and queue its reply just after it. Each reply therefore carries
+//! an [`Epoch`], which shows that it has missed a flush and must not wait.
 
 use std::{
     io,
@@ -40,7 +44,8 @@ impl DelayedReplies {
         })
     }
 
-    /// Returns the current epoch. Read it before the faults that determine a delay can be healed.
+    /// Returns the current epoch. Call this while holding the lock under which the delay was
+    /// computed, so that no heal can come between the two.
     pub(super) fn epoch(&self) -> Epoch {
         Epoch(self.flushes.load(SeqCst))
     }

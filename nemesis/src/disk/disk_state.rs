@@ -1,4 +1,7 @@
 //! The state of one node's simulated disk, and the effect of its active faults on each request.
+//!
+//! A *hit* is a request that a fault has failed, delayed or altered. Hits are counted because they
+//! are the evidence that the fault had an effect.
 
 use std::{
     collections::BTreeMap,
@@ -15,11 +18,12 @@ use crate::clock::WallClock;
 /// filling the machine's disk.
 pub const DEFAULT_CAPACITY: u64 = 4 << 30;
 
-/// The least free space in bytes that statvfs(3) reports as room: one block.
+/// The free space in bytes below which statvfs(3) reports a full disk: one block.
 pub(super) const ROOM_MIN: u64 = PAGE as u64;
 
 #[derive(Debug)]
 pub(super) struct DiskState {
+    /// The files and directories on the disk.
     pub(super) volume: Volume,
     /// The checkpoint taken before faults began, to which the `restore` fault rolls back.
     pub(super) checkpoint: Option<Volume>,
@@ -148,7 +152,8 @@ impl DiskState {
         }
         Ok(must_flip.then(|| {
             self.flips += 1;
-            // The position varies between reads, but is deterministic for a sequence of reads.
+            // Scramble the counter with a multiplicative hash (2^64 over the golden ratio), so that
+            // the position varies between reads, but is deterministic for a sequence of reads.
             self.flips.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 16
         }))
     }
@@ -186,8 +191,8 @@ impl DiskState {
             .fold(free, u64::min)
     }
 
-    /// Returns the free space in bytes. A fault that leaves no room has affected the request,
-    /// because a server may stop writing before any write fails.
+    /// Returns the free space in bytes, for statvfs(3). If a fault leaves less than a block, this
+    /// query counts as a hit, because a server may react to it and stop before any write fails.
     pub(super) fn free_space(&mut self) -> u64 {
         self.measure_space(ROOM_MIN)
     }
@@ -205,6 +210,7 @@ impl DiskState {
         Ok(())
     }
 
+    /// Applies the active faults to an fsync, and returns their combined effect.
     pub(super) fn sync(&mut self) -> FsyncVerdict {
         let mut verdict = FsyncVerdict::default();
         for kind in self.record_hits(|active| active.kind.affects_fsync()) {

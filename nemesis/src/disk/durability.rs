@@ -1,5 +1,10 @@
-//! The rules for when the changes to a volume become durable: syncs, background writeback, and the
-//! moment of a power loss.
+//! The rules for when the changes to a simulated file system become durable: syncs, background
+//! writeback, and the moment of a power loss.
+//!
+//! As on ext4, file data is *written back* file by file, whereas changes to directories and lengths
+//! are *committed* in order through one journal. In *strict* mode there is no shared journal, and
+//! only the guarantees of POSIX hold. A `Moment` is a time on the file system's clock, and `number`
+//! is always an inode number.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -32,6 +37,7 @@ impl Volume {
         let file = self.file_mut(number)?;
         file.was_emptied |= change == FileChange::Resize(0);
         file.change(moment, change);
+        // Like the kernel, write the oldest changes back if too much data is unsynced.
         if let Some(end) = file.excess() {
             self.write_back(number, end);
         }
@@ -66,8 +72,10 @@ impl Volume {
         if let Some(inode) = self.inodes.get_mut(&number) {
             inode.handles = inode.handles.saturating_sub(1);
         }
+        // A file that was truncated to zero and is now closed has been replaced in place.
         let file = self.file_mut(number);
-        if file.is_ok_and(|file| std::mem::take(&mut file.was_emptied)) {
+        let was_emptied = file.is_ok_and(|file| std::mem::take(&mut file.was_emptied));
+        if was_emptied {
             self.submit_replacement(number);
         }
     }
@@ -115,6 +123,7 @@ impl Volume {
         self.write_back_all(self.clock.saturating_sub(WRITEBACK_NS));
     }
 
+    /// Makes all file changes and directory edits before `end` durable.
     fn write_back_all(&mut self, end: Moment) {
         for inode in self.inodes.values_mut() {
             if let InodeKind::File(file) = &mut inode.kind {
@@ -159,6 +168,7 @@ impl Volume {
         self.persist(edits);
     }
 
+    /// Applies `edits` to the durable entries of their directories.
     fn persist(&mut self, edits: Vec<DirectoryEdit>) {
         if edits.is_empty() {
             return;
@@ -187,12 +197,14 @@ impl Volume {
         let mut files_before = self.walk();
         files_before.retain(|(_, number)| self.file(*number).is_ok());
 
+        // The surviving edits leave the journal first, so the ones that remain in it are lost.
         let (shared_end, surviving_edits) = self.surviving_journal(keep, rng);
         let mut lost = Lost {
             names: self.journal.take_before(Moment::MAX).len() as u64,
             ..Lost::default()
         };
 
+        // The kernel's references end with the mount, and `recover` counts the links again.
         for inode in self.inodes.values_mut() {
             inode.lookups = 0;
             inode.handles = 0;
@@ -200,6 +212,7 @@ impl Volume {
         }
         self.persist(surviving_edits);
 
+        // Reset each file and directory to what has survived.
         let mut changed = BTreeSet::new();
         for (number, inode) in &mut self.inodes {
             match &mut inode.kind {

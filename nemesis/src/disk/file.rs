@@ -37,15 +37,15 @@ pub(super) struct File {
     pub(super) allocation: Allocation,
     /// The total number of bytes written by `pending`.
     pending_bytes: u64,
-    /// The number of bytes that lying writes have put in `current` only.
+    /// The number of bytes that the `lying-write` fault has put in `current` only.
     volatile_bytes: u64,
     /// The pages that a failed fsync marked clean without writing them.
     unwritten: BTreeSet<u64>,
     /// The numbers of the pages that the kernel has read, and may therefore have mapped.
     cached: Ranges,
     failed_syncs: u64,
-    /// Whether the file was created, or the journal has persisted its changes, since its last sync.
-    /// ext4 may not have committed that yet, in which case an fdatasync commits the journal.
+    /// Whether the file was created, or a journal commit has persisted its changes, since its last
+    /// sync. Real ext4 may not have committed that yet, so the next fdatasync commits the journal.
     may_need_commit: bool,
     /// Whether the file has been truncated to zero since it was last closed.
     pub(super) was_emptied: bool,
@@ -140,6 +140,7 @@ impl File {
     }
 
     /// If too much data is unsynced, returns the moment before which changes must be written back.
+    /// That is just after the middle one, so the older half of the changes becomes durable.
     pub(super) fn excess(&self) -> Option<Moment> {
         (self.pending_bytes > PENDING_MAX).then(|| self.pending[self.pending.len() / 2].moment + 1)
     }
@@ -195,6 +196,8 @@ impl File {
     /// The file keeps its new length, so on disk those pages hold their old data or zeros.
     pub(super) fn fail_sync(&mut self, moment: Moment) {
         self.failed_syncs += 1;
+        // Only the writes after the last journalled change fail. The earlier ones stay pending,
+        // because they reach the disk together with that change.
         let mut pending = self.pending.iter();
         let last_journalled = pending.rposition(|pending| pending.change.is_journalled());
         let first_dirty = last_journalled.map_or(0, |last| last + 1);
@@ -209,8 +212,9 @@ impl File {
         }
     }
 
-    /// Simulates a power loss that the journal survives up to `end`. If the contents change,
-    /// returns the number of written bytes that were lost.
+    /// Simulates a power loss. The journalled changes before `end` survive, and `keep` decides
+    /// about the other unsynced writes. If the contents change, returns the number of written bytes
+    /// that were lost.
     pub(super) fn lose_power(
         &mut self,
         keep: Keep,
@@ -237,6 +241,7 @@ impl File {
         self.current = self.durable.clone();
         self.allocation.reset(&self.current);
 
+        // The data of a failed fsync is no longer in `pending`, so `dropped_bytes` would miss it.
         is_changed.then_some(if has_failed_writes {
             differing_bytes
         } else {

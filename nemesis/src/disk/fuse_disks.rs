@@ -82,7 +82,8 @@ impl FuseDisks {
         Self::mount_with(sandbox, paths, directories, None)
     }
 
-    /// Mounts disks like [`FuseDisks::mount`], whose operations pass through `points`.
+    /// Mounts disks like [`FuseDisks::mount`]. With `points`, each operation is reported there, so
+    /// that a fault can stop a node just before or after it.
     #[doc(hidden)]
     pub fn mount_with(
         _sandbox: &Sandbox,
@@ -140,6 +141,7 @@ impl FuseDisks {
         };
         let mut interceptors = Vec::from_iter(clocks.and_then(|clocks| clocks.interceptor(node)));
         interceptors.push(disk.sync_calls.interceptor());
+        // The node still starts if the filter cannot be installed. `honors_sync` reports that.
         let is_required = false;
         crate::intercept::filter(interceptors, is_required)
             .map(|filter| filter.install_before_exec(command))
@@ -298,6 +300,7 @@ impl Disk {
         Ok(disk)
     }
 
+    /// Locks the disk's state, and advances its clock to the present.
     fn state(&self) -> MutexGuard<'_, DiskState> {
         let mut state = lock(&self.state);
         state.advance();
@@ -333,7 +336,8 @@ impl Disk {
         Ok(())
     }
 
-    /// Invalidates the current mount, applies `work` to the disk, and mounts it again.
+    /// Invalidates the current mount, applies `work` to the disk, and mounts it again. Raising
+    /// `power` makes the old mount's server fail all further requests.
     fn power_cycle<T>(&self, work: impl FnOnce(&mut DiskState) -> T) -> Result<T, DiskError> {
         let done = {
             let mut state = self.state();
@@ -359,6 +363,7 @@ impl Disk {
     }
 }
 
+/// Recreates the inode `number` of `volume` at `path` on the real file system.
 fn copy_out(volume: &Volume, number: u64, path: &Path) -> io::Result<()> {
     let inode = volume.inode(number).map_err(io::Error::from)?;
     match &inode.kind {

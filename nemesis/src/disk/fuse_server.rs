@@ -3,6 +3,9 @@
 //! The kernel caches pages, so that files can be memory-mapped. The cache is write-through, so the
 //! volume sees each write even if the process is killed immediately afterward. The kernel handles
 //! file locks itself.
+//!
+//! An operation such as a write or a rename passes two *crash points*, one before and one after it.
+//! A fault can block the calling thread at either, to crash the node at exactly that moment.
 #![allow(
     clippy::disallowed_types,
     reason = "file timestamps use the wall clock; no logic depends on them"
@@ -46,6 +49,7 @@ pub(super) struct FuseServer {
     power: u64,
     delayed_replies: Arc<DelayedReplies>,
     handles: Mutex<Handles>,
+    /// The crash points, if this run watches them.
     points: Option<MountPoints>,
 }
 
@@ -62,12 +66,13 @@ fn lock_if_powered(
 /// The open files and directories.
 #[derive(Default)]
 struct Handles {
-    /// For each open file, the number of its failed fsyncs that the descriptor knows about.
+    /// By handle: the file's number of failed fsyncs when the handle was opened or last synced.
     files: BTreeMap<u64, u64>,
-    /// The inode of each file that is open with `O_RDWR`, as a writable shared mapping requires.
+    /// By handle: the inode, if it is open with `O_RDWR` and so may have a writable shared mapping.
     mappable: BTreeMap<u64, u64>,
     /// Snapshots of open directories, which keep a listing consistent under concurrent changes.
     listings: BTreeMap<u64, Vec<(u64, FileType, OsString)>>,
+    /// The last handle number that was given out.
     next: u64,
 }
 
@@ -92,7 +97,8 @@ impl FuseServer {
         lock_if_powered(&self.state, self.power)
     }
 
-    /// Passes the crash point before an operation on `subject`: an inode, or one of its entries.
+    /// Passes the crash point before an operation on `subject`, which is an inode and optionally
+    /// the name of one of its entries. The result passes the point after it, in `Passage::leave`.
     fn passage(
         &self,
         caller: u32,
@@ -265,6 +271,18 @@ impl FuseServer {
         Ok(())
     }
 
+    /// Records that `handle` now knows of all `failures` of its file's fsyncs. Returns true if some
+    /// of them are new to it.
+    fn update_known_failures(&self, handle: FileHandle, failures: u64) -> bool {
+        let mut handles = lock(&self.handles);
+        let Some(known) = handles.files.get_mut(&handle.0) else {
+            return false;
+        };
+        let has_new_failures = *known != failures;
+        *known = failures;
+        has_new_failures
+    }
+
     /// Handles an fsync by the thread `caller`. A slow fsync persists nothing until its delay has
     /// elapsed, and nothing at all if the caller is killed first. A power loss can therefore
     /// interrupt it.
@@ -295,17 +313,14 @@ impl FuseServer {
         let failures_at_start = count_failures(&state);
         drop(state);
 
-        // A descriptor also reports the failures that happened since its previous fsync.
-        let known_to_descriptor = failures_at_start.ok().and_then(|failures| {
-            let mut handles = lock(&self.handles);
-            Some(std::mem::replace(
-                handles.files.get_mut(&handle.0)?,
-                failures,
-            ))
-        });
-        let has_earlier_failure =
-            known_to_descriptor.is_some() && known_to_descriptor != failures_at_start.ok();
+        // A descriptor also reports the failures that happened since its previous fsync. A
+        // directory has no count of failures.
+        let has_earlier_failure = match failures_at_start {
+            Ok(failures) => self.update_known_failures(handle, failures),
+            Err(_) => false,
+        };
 
+        // The fsync takes effect only when its reply is due, which may be on another thread.
         let state = Arc::clone(&self.state);
         let power = self.power;
         self.delayed_replies.send_after(delay, move || {

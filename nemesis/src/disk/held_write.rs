@@ -1,4 +1,5 @@
-//! Keeps a thread inside its `write` to a FUSE file, by not answering the request.
+//! Keeps a node's thread inside its `write` to a FUSE file, by not answering the request. This
+//! holds the thread at a known point while a fault is injected.
 //!
 //! A thread that waits for such an answer can neither exit nor stop. The write is therefore also
 //! answered once the thread has been killed or paused. The kernel acts on that signal before the
@@ -88,12 +89,12 @@ impl Drop for HeldWrite {
     }
 }
 
-/// Returns true if the process of `thread` has a pending SIGSTOP that no other thread is about to
-/// take.
+/// Returns true if the process of `thread` is being paused, and only the held write delays that.
 ///
-/// The kernel wakes the main thread for the signal, which then marks all threads to stop. If the
-/// write returned before that, its thread would run on. A pause repeats the signal until all
-/// threads have stopped, so it is pending again afterward.
+/// A pending SIGSTOP is not enough. The kernel wakes the main thread for the signal, which then
+/// marks all threads to stop. If the write returned before that, its thread would run on. The main
+/// thread must therefore no longer be runnable (state `R`). A pause repeats the signal until all
+/// threads have stopped, so it is pending again by then.
 fn is_stopping(thread: u32) -> bool {
     let status = status_of(&thread.to_string());
     let pending = field(&status, "ShdPnd:").and_then(|mask| u64::from_str_radix(mask, 16).ok());

@@ -1,4 +1,7 @@
-//! A file that appends complete lines to an ordinary file, and can hold the write of a line.
+//! A FUSE file to which a node writes its protocol events, one per line.
+//!
+//! Complete lines are appended to an ordinary file, and passed to a callback. The callback can
+//! *hold* the write, which keeps the node's thread in its system call while a fault is injected.
 //!
 //! The kernel locks an inode for the length of an appending write. Every lookup of the file
 //! therefore yields a new inode, so that a held write blocks only the users of its own descriptor.
@@ -132,6 +135,7 @@ impl Filesystem for Server {
             return reply.error(Errno::ENOENT);
         }
         let file = attributes(INodeNo(self.next_number()));
+        // The entry expires immediately, so that the next `open` looks it up and gets a new inode.
         reply.entry_with_ttls(&ATTRIBUTES_TTL, &Duration::ZERO, &file, Generation(0));
     }
 

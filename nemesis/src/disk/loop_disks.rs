@@ -175,6 +175,7 @@ impl LoopDisks {
 }
 
 impl Disks for LoopDisks {
+    // This backend cannot damage or restore a disk, so it needs no checkpoint.
     fn remember(&self) {}
 
     fn lose_power(&self, node: Node, _: Keep, _: u64) -> Result<Lost, DiskError> {
@@ -301,6 +302,7 @@ impl LoopDisk {
         let root = File::open(&self.path)?;
         umount2(&self.path, MntFlags::MNT_DETACH)?;
         self.state().is_mounted = false;
+        // The detached file system is now reachable only through the open descriptor `root`.
         let source = format!("/proc/{}/fd/{}/.", std::process::id(), root.as_raw_fd());
         run(Command::new("cp").args(["-R", &source]).arg(&self.path))
     }

@@ -57,6 +57,8 @@ pub(super) struct Mount {
 
 impl Mount {
     pub(super) fn new(path: &Path, server: FuseServer) -> Result<Self, DiskError> {
+        // Each power loss mounts the disk again. Keep the allocator from holding on to the memory
+        // of the earlier mounts.
         limit_retention();
         // The mode is `S_IFDIR` in octal: the root is a directory.
         Self::with_options(path, server, "rootmode=40000,default_permissions")

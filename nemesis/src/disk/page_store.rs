@@ -35,7 +35,7 @@ struct Slots {
 
 impl PageStore {
     /// Creates a store backed by an unlinked file in `directory`, which disappears when this
-    /// process exits. Falls back to memory if the file cannot be created, as in a probe.
+    /// process exits. Falls back to memory if the file cannot be created.
     pub(super) fn within(directory: &Path) -> io::Result<Arc<Self>> {
         let file = match unlinked_file(directory) {
             Ok(file) => file,

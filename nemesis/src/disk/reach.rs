@@ -27,6 +27,7 @@ impl Volume {
         if !self.unlinked.iter().any(unused) {
             return;
         }
+        // A power loss can bring back an inode that a pending edit or a durable entry refers to.
         let mut needed = self.journal.mentioned();
         for inode in self.inodes.values() {
             if let InodeKind::Directory(directory) = &inode.kind {
@@ -39,8 +40,10 @@ impl Volume {
         }
     }
 
-    /// Returns the number of bytes allocated for the files that have a name or are open. The lookup
-    /// count cannot tell, because later requests may overtake the one that lowers it.
+    /// Returns the number of bytes allocated for the files that have a name or are open.
+    ///
+    /// This tests the open handles, and not the FUSE lookup count. The kernel lowers that count
+    /// asynchronously, so a deleted file could still take space when the next write arrives.
     pub(super) fn allocated(&self) -> u64 {
         let sizes = self.inodes.values().map(|inode| match &inode.kind {
             InodeKind::File(file) if inode.links > 0 || inode.handles > 0 => {

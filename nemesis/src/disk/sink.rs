@@ -1,4 +1,4 @@
-//! A file that passes every write to a function, and stores nothing.
+//! A FUSE file that passes every write to a function, and stores nothing.
 //!
 //! Unlike a pipe, it is a regular file, so a program can truncate it and change its mode. Neither
 //! has an effect, and so no writer can destroy the output of another.
@@ -62,7 +62,8 @@ struct Server {
 impl Filesystem for Server {
     fn getattr(&self, _: &Request, ino: INodeNo, _: Option<FileHandle>, reply: ReplyAttr) {
         let attributes = FileAttr {
-            // This is the size of glibc's buffer, whose contents are lost if a program is killed.
+            // glibc sizes its output buffer by this value. Buffered output is lost if the program
+            // is killed, so the buffer should be as small as possible.
             blksize: 1,
             ..regular_file(ino, 0, 0o666)
         };

@@ -28,10 +28,19 @@ struct Piece<'a> {
     bytes: &'a [u8],
 }
 
-/// Applies the surviving parts of `pending` to `durable`, and returns their size in bytes.
+impl Piece<'_> {
+    /// Returns the file offset just after the piece.
+    fn end(&self) -> u64 {
+        self.at + self.bytes.len() as u64
+    }
+}
+
+/// Applies the surviving parts of the unsynced changes `pending` to `durable`, and returns their
+/// size in bytes.
 ///
-/// The journal has survived up to `end`, so the file's length is no newer than that, and the first
-/// journalled change in `pending` is lost with everything after it.
+/// The file system's journal, which records lengths, has survived up to the moment `end`. Later
+/// writes therefore cannot extend the file. The caller has applied the journalled changes that
+/// survive, so the first one in `pending` is lost, with everything after it.
 pub(super) fn apply_survivors(
     pending: &[Pending],
     keep: Keep,
@@ -45,24 +54,17 @@ pub(super) fn apply_survivors(
         Keep::Torn => split(pending, SECTOR),
     };
 
-    // Each append is the index of a piece that extends the file, and the new length.
-    let mut appends = Vec::new();
-    let mut len = durable.len();
+    // A random prefix of the appends survives, which determines the file's length.
+    let old_len = durable.len();
+    let mut appends = find_appends(&pieces, old_len, end);
+    appends.truncate(rng.random_range(0..=appends.len()));
+    let last_append = appends.last().copied();
+    let len = last_append.map_or(old_len, |index| pieces[index].end());
+
     let mut pieces_by_unit: BTreeMap<u64, Vec<usize>> = BTreeMap::new();
     for (index, piece) in pieces.iter().enumerate() {
         pieces_by_unit.entry(piece.unit).or_default().push(index);
-        let piece_end = piece.at + piece.bytes.len() as u64;
-        if piece_end > len && piece.moment < end {
-            len = piece_end;
-            appends.push((index, len));
-        }
     }
-
-    // A random prefix of the appends survives, which determines the file's length.
-    appends.truncate(rng.random_range(0..=appends.len()));
-    let (last_append, len) = appends.last().copied().unzip();
-    let old_len = durable.len();
-    let len = len.unwrap_or(old_len);
 
     let mut kept_bytes = 0;
     // In each page or sector, a random prefix of the pieces survives.
@@ -71,12 +73,13 @@ pub(super) fn apply_survivors(
         // survive, unless it came after the last surviving append.
         let is_required = |index: &usize| {
             let piece = &pieces[*index];
-            Some(*index) <= last_append && piece.at + piece.bytes.len() as u64 > old_len
+            last_append.is_some_and(|last| *index <= last) && piece.end() > old_len
         };
         let last_required = indexes.iter().rposition(is_required);
         let count = rng.random_range(last_required.map_or(0, |last| last + 1)..=indexes.len());
 
         for piece in indexes[..count].iter().map(|index| &pieces[*index]) {
+            // Cut the piece off at the surviving length, so that it does not extend the file.
             let room = usize::try_from(len.saturating_sub(piece.at)).unwrap_or(usize::MAX);
             let bytes = &piece.bytes[..piece.bytes.len().min(room)];
             durable.write(piece.at, bytes);
@@ -84,6 +87,19 @@ pub(super) fn apply_survivors(
         }
     }
     kept_bytes
+}
+
+/// Returns the indexes of the `pieces` before the moment `end` that extend the file, whose length
+/// is initially `len`.
+fn find_appends(pieces: &[Piece<'_>], mut len: u64, end: Moment) -> Vec<usize> {
+    let mut appends = Vec::new();
+    for (index, piece) in pieces.iter().enumerate() {
+        if piece.end() > len && piece.moment < end {
+            len = piece.end();
+            appends.push(index);
+        }
+    }
+    appends
 }
 
 /// Splits the writes before the first journalled change at multiples of `unit`.

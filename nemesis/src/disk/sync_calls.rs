@@ -23,7 +23,9 @@ pub(super) struct SyncCalls {
     /// The canonical path of the mount point.
     path: PathBuf,
     state: Arc<Mutex<DiskState>>,
+    /// Whether a process of the node has been set up to install the filter.
     is_needed: AtomicBool,
+    /// Whether a process has installed the filter, so that its calls arrive here.
     is_served: AtomicBool,
 }
 
@@ -54,11 +56,14 @@ impl SyncCalls {
         Ok(nix::unistd::syncfs(fs::File::open(&self.path)?)?)
     }
 
+    /// Performs the sync(2) or syncfs(2) `call` on the simulated disk, under its active faults.
     fn sync(&self, call: &Syscall) -> SyscallReply {
         let is_syncfs = call.number == libc::SYS_syncfs;
         if is_syncfs && !is_descriptor_below(&self.path, call) {
             return SyscallReply::Continue;
         }
+        // The disk is not locked during a slow sync. If it loses power meanwhile, its count of
+        // power cycles changes, and the sync must have no effect.
         let power_cycles = lock(&self.state).power;
         let wrote_mapped_pages = self.write_mapped_pages().is_ok();
         let verdict = lock(&self.state).sync();

@@ -29,9 +29,11 @@ pub(super) const ROOT: u64 = 1;
 /// The entries of a directory, from names to inode numbers.
 pub(super) type Entries = BTreeMap<OsString, u64>;
 
+/// The files and directories of one simulated disk. A `number` is always an inode number.
 #[derive(Debug, Clone)]
 pub(super) struct Volume {
     pub(super) inodes: BTreeMap<u64, Inode>,
+    /// The rule for when changes to directories become durable.
     pub(super) directories: Directories,
     pub(super) journal: Journal,
     /// The files that may have pending changes that go through the journal.
@@ -85,7 +87,9 @@ pub(super) enum NewInode<'a> {
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Directory {
+    /// The entries that programs see.
     pub(super) current: Entries,
+    /// The entries that are certain to survive a power loss.
     pub(super) durable: Entries,
     pub(super) parent: u64,
 }
@@ -317,6 +321,7 @@ impl Volume {
     }
 }
 
+/// Fails if `name` is longer than Linux allows for a directory entry (`NAME_MAX`).
 pub(super) fn check_length(name: &OsStr) -> Result<(), Errno> {
     (name.len() <= 255).then_some(()).ok_or(Errno::ENAMETOOLONG)
 }

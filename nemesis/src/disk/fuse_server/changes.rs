@@ -1,4 +1,8 @@
-//! The requests for attributes and directory entries. A change passes through its crash points.
+//! Handles the FUSE requests for attributes and directory entries.
+//!
+//! `FuseServer::change` wraps an operation in its *crash points*, the moments before and after it
+//! at which a fault can stop the node. `FuseServer::enter` counts the kernel's reference to the
+//! inode that an operation returns.
 
 use std::ffi::OsStr;
 
@@ -58,6 +62,7 @@ impl FuseServer {
             Ok(file_attr(number.0, inode))
         };
 
+        // Only a change of the size has crash points. The other attributes are durable immediately.
         match new.size {
             Some(_) => self.change(request, DiskOperation::Truncate, (number, None), set),
             None => set(),

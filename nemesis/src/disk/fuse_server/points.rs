@@ -1,4 +1,8 @@
-//! Passes the requests that change a disk through its crash points.
+//! Reports each FUSE operation that changes a disk to the cluster's [`CrashPoints`].
+//!
+//! An operation passes two *crash points*, one before and one after it. A fault can block the
+//! calling thread at either, to crash the node at that moment. Points are identified by path, but
+//! FUSE requests name inodes, so this file keeps track of the inodes' names.
 
 use std::{
     collections::BTreeMap,
@@ -30,6 +34,7 @@ pub(in crate::disk) struct MountPoints {
 /// An operation that is between its two crash points.
 pub(super) struct Passage {
     points: Arc<CrashPoints>,
+    /// The node, and the id of its calling thread.
     caller: (Node, u32),
     operation: DiskOperation,
     path: String,
@@ -73,6 +78,7 @@ impl MountPoints {
         passage.pass(false).map(|()| passage)
     }
 
+    /// Returns the path of the inode `number`, or of its entry `name`, relative to the mount.
     fn path(&self, mut number: u64, name: Option<&OsStr>) -> String {
         let names = lock(&self.names);
         let mut components = Vec::from_iter(name.map(OsStr::to_string_lossy));

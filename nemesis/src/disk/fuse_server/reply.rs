@@ -54,6 +54,7 @@ pub(super) fn file_attr(number: u64, inode: &Inode) -> FileAttr {
     FileAttr {
         ino: INodeNo(number),
         size,
+        // `stat` counts blocks of 512 bytes.
         blocks: stored.next_multiple_of(PAGE as u64) / 512,
         atime: UNIX_EPOCH + attributes.accessed,
         mtime: UNIX_EPOCH + attributes.modified,
@@ -82,6 +83,7 @@ pub(super) fn reply_empty(result: Result<(), Errno>, reply: ReplyEmpty) {
     }
 }
 
+/// Replies to `statfs`. The disk never runs out of inodes, so their free count is a constant.
 pub(super) fn reply_usage(usage: &Usage, reply: ReplyStatfs) {
     const NAME_MAX: u32 = 255;
     const FREE_INODES: u64 = 1 << 20;

@@ -1,4 +1,7 @@
 //! The FUSE request handlers, one function per request type.
+//!
+//! Each handler unpacks its arguments, calls a method of [`FuseServer`], and sends the reply.
+//! `FuseServer::change` lets a fault stop the node just before or after an operation.
 
 use std::{ffi::OsStr, io, path::Path, time::SystemTime};
 
@@ -107,7 +110,8 @@ impl Filesystem for FuseServer {
             0 | libc::S_IFREG => NewInode::File,
             libc::S_IFIFO => NewInode::Special(Special::Fifo),
             libc::S_IFSOCK => NewInode::Special(Special::Socket),
-            // A mount from before a power loss must return its own error for every request.
+            // Device files are not supported. A mount from before a power loss returns EIO instead,
+            // as it does for every request.
             _ => return reply_entry(self.state().and(Err(Errno::EPERM)), reply),
         };
         let result = self.make(request, parent, name, new, owner, mode);
@@ -267,7 +271,8 @@ impl Filesystem for FuseServer {
         _: Option<LockOwner>,
         reply: ReplyWrite,
     ) {
-        // The kernel writes mapped pages back on behalf of no thread.
+        // The kernel writes mapped pages back by itself. There is no calling thread that a fault
+        // could stop, so these writes bypass `change`.
         let result = if write_flags.contains(WriteFlags::FUSE_WRITE_CACHE) {
             self.write_at(number.0, at, bytes, Transfer::WriteBack)
         } else {

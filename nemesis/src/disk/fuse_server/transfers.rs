@@ -75,6 +75,7 @@ impl FuseServer {
             .volume
             .file_mut(number)?
             .mark_cached(at..at + bytes.len() as u64);
+        // Under a `read-flip` fault, corrupt one bit of the result. An empty read has none.
         let bits = bytes.len() as u64 * 8;
         if let Some(bit) = flipped_bit.and_then(|flipped_bit| flipped_bit.checked_rem(bits)) {
             bytes[usize::try_from(bit / 8).expect("a read is small")] ^= 1 << (bit % 8);
@@ -116,7 +117,8 @@ impl FuseServer {
         let range = at..at.checked_add(count).ok_or(Errno::EFBIG)?;
         let file = state.volume.file(number)?;
         let length = file.current().len();
-        // A real file system finds space for a mapped page before the program can change it.
+        // The writeback of a mapped page must not fail for lack of space, because a real file
+        // system allocates that space before the program can change the page.
         let needed = match transfer {
             Transfer::WriteBack => 0,
             Transfer::Buffered | Transfer::Direct => file.allocation.needed(&range, length),
@@ -146,6 +148,7 @@ impl FuseServer {
             state
                 .volume
                 .change(number, FileChange::Write { at, bytes })?;
+            // `O_DIRECT` sends the data to the device, whose next cache flush makes it durable.
             if transfer == Transfer::Direct {
                 state.volume.change(number, FileChange::Submit)?;
             }

@@ -58,22 +58,30 @@ impl DeviceState {
         let fails_writes =
             |fault: &ActiveDiskFault| !matches!(fault.kind, DiskFaultKind::SlowFsync(_));
         let mut may_fail = self.is_mounted && self.faults.values().any(fails_writes);
+
         for (block, _, part) in parts(at, bytes.len(), PAGE) {
-            let hash = || hash(&bytes[part.clone()]);
+            let contents = &bytes[part];
             if !self.is_formatted {
-                if block >= WIPED_BLOCKS || bytes[part].iter().any(|byte| *byte != 0) {
+                // All that mkfs writes is metadata, except for the zeros that erase old signatures.
+                if block >= WIPED_BLOCKS || contents.iter().any(|byte| *byte != 0) {
                     self.metadata.insert(block, 0);
                 }
             } else if let Some(known_hash) = self.metadata.get_mut(&block) {
-                *known_hash = hash();
+                *known_hash = hash(contents);
                 may_fail = false;
             } else if may_fail {
-                // Directory blocks lie among the data, but a copy goes to the journal first.
-                let hash = hash();
-                may_fail = !self.metadata.values().any(|known_hash| *known_hash == hash);
+                // Directory blocks lie among the file data. The file system writes a copy of each
+                // to the journal first, so a block with the hash of a journal block is metadata.
+                let new_hash = hash(contents);
+                may_fail = !self
+                    .metadata
+                    .values()
+                    .any(|known_hash| *known_hash == new_hash);
             }
         }
+
         if may_fail {
+            // The count of affected requests is the evidence that a fault had an effect.
             for fault in self.faults.values_mut().filter(|fault| fails_writes(fault)) {
                 fault.hits += 1;
             }

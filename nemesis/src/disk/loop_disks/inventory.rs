@@ -12,13 +12,15 @@ use std::{
 use super::device::hash;
 use crate::{disk::page_store::PAGE, proof::Lost};
 
-/// The age in seconds, relative to the newest file, beyond which a file has been written back.
+/// The age in seconds, relative to the newest file, beyond which a file is not inspected. The
+/// kernel has written it back by then, so a power loss cannot change it.
 const WRITTEN_BACK_S: i64 = 60;
 
 /// The length and the page hashes of each recently changed file under a directory.
 pub(super) struct Inventory(BTreeMap<PathBuf, (u64, Vec<u64>)>);
 
 impl Inventory {
+    /// Records the recently changed files under `root`.
     pub(super) fn take(root: &Path) -> io::Result<Self> {
         let mut directories = vec![PathBuf::new()];
         let mut files = Vec::new();
@@ -52,7 +54,8 @@ impl Inventory {
             match pages(&root.join(&path)) {
                 Ok((new_len, after)) if (new_len, &after) == (len, &before) => continue,
                 Ok((new_len, after)) => {
-                    // The last page differs anyway if the file is shorter.
+                    // If the file is shorter, its missing bytes are counted by length. Skip its
+                    // last page, whose hash would differ just because of that.
                     let comparable = if new_len < len {
                         after.len().saturating_sub(1)
                     } else {

@@ -15,7 +15,9 @@ const IOCB_CMD_PREADV: u64 = 7;
 const IOCB_CMD_PWRITEV: u64 = 8;
 
 /// Returns the calls that `call` amounts to: its requests if it is `io_submit`, or else itself.
-/// In the result, `pwrite64` has flags in its last argument, as `pwritev2` does.
+///
+/// An asynchronous write has flags, so in the result, `pwrite64` has flags in its last argument, as
+/// `pwritev2` does. A real `pwrite64` leaves that argument undefined, so it is cleared.
 pub(super) fn requests(call: &Syscall) -> Vec<Syscall> {
     if call.number != libc::SYS_io_submit {
         let mut plain = *call;
@@ -34,6 +36,8 @@ pub(super) fn requests(call: &Syscall) -> Vec<Syscall> {
 
 /// Decodes the `struct iocb` at `pointer`, on a little-endian machine.
 fn request(call: &Syscall, pointer: u64) -> Option<Syscall> {
+    // As 64-bit words, the struct is: 0 user data; 1 key and flags; 2 opcode, priority and
+    // descriptor; 3 buffer; 4 length; 5 offset.
     let word = |index: u64| read_u64(call, pointer.wrapping_add(8 * index));
     let flags = word(1)? >> 32;
     let opcode = word(2)? & 0xffff;

@@ -22,10 +22,12 @@ use crate::sys::Syscall;
 /// The most buffers that the kernel accepts in a vectored write.
 const VECTORS_MAX: u64 = 1024;
 
-/// Returns the space in bytes. Creating a directory entry counts as one byte, so that it fails on a
-/// full disk. A splice also counts as one byte, because its length depends on its pipe.
+/// Returns the disk space in bytes that `call` needs. Creating a directory entry counts as one
+/// byte, so that it fails on a full disk. A splice also counts as one byte, because its length
+/// depends on its pipe.
 pub(super) fn growth(call: &Syscall, target: SyscallTarget, reservations: &Reservations) -> u64 {
     let SyscallTarget::Descriptor(fd_arg) = target else {
+        // A call with a path creates an entry, except for `truncate`, which at most leaves a hole.
         return u64::from(call.number != libc::SYS_truncate);
     };
     let (at, count) = match call.number {

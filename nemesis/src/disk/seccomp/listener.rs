@@ -1,4 +1,7 @@
-//! Handles the intercepted disk calls of one node.
+//! Decides whether each intercepted disk call of a node continues, fails, waits or only appears to
+//! succeed.
+//!
+//! A *hit* is a call that a fault has affected. Hits are counted as evidence of the fault's effect.
 
 use std::{
     collections::BTreeSet,
@@ -82,8 +85,12 @@ impl Interceptor for DiskCalls {
 /// Replies to `call`, or returns it if the reply must be delayed.
 fn handle(listener: &OwnedFd, filtered: &FilteredDisk, call: &Syscall) -> Option<DelayedSyscall> {
     let verdict = decide(filtered, call);
-    let report = |free| report_free_space(call, &filtered.path, free);
-    let is_answered = verdict.free_space.and_then(report).is_some();
+    // If the call asks for the free space, write the reduced answer into the caller's memory. The
+    // real call must then be skipped, because it would overwrite that answer.
+    let is_answered = match verdict.free_space {
+        Some(free) => report_free_space(call, &filtered.path, free).is_some(),
+        None => false,
+    };
     let reply = match (verdict.errno, verdict.fakes_success || is_answered) {
         (Some(number), _) => SyscallReply::Errno(number),
         (None, true) => SyscallReply::FakeSuccess,
@@ -107,6 +114,7 @@ fn handle(listener: &OwnedFd, filtered: &FilteredDisk, call: &Syscall) -> Option
     None
 }
 
+/// Returns the combined effect of the active faults on `call`.
 fn decide(filtered: &FilteredDisk, call: &Syscall) -> SyscallVerdict {
     let mut verdict = SyscallVerdict::default();
     let faults = lock(&filtered.faults).clone();
@@ -115,7 +123,8 @@ fn decide(filtered: &FilteredDisk, call: &Syscall) -> SyscallVerdict {
     }
     let requests = aio::requests(call);
     for (id, active) in faults {
-        // A submission cannot be skipped, because its completion would never arrive.
+        // A lying fsync skips the call. A skipped `io_submit` would leave the caller waiting
+        // forever for its completion, so it is left alone.
         if active.kind == DiskFaultKind::LyingFsync && call.number == libc::SYS_io_submit {
             continue;
         }
@@ -155,6 +164,7 @@ fn apply(
         DiskFaultKind::Full | DiskFaultKind::FullAfter(_) if operation == DiskOperation::Statfs => {
             let free = free_space();
             verdict.free_space = Some(free.min(verdict.free_space.unwrap_or(u64::MAX)));
+            // The query is a hit only if it shows a full disk.
             return free < ROOM_MIN;
         }
         DiskFaultKind::Full | DiskFaultKind::FullAfter(_) => {

@@ -27,8 +27,15 @@ impl Reservations {
     pub(super) fn note(&mut self, call: &Syscall) {
         if call.number == libc::SYS_fallocate {
             self.note_fallocate(call);
-        } else if !self.0.is_empty()
-            && let Some((path, length)) = truncation(call)
+        } else if !self.0.is_empty() {
+            self.note_truncation(call);
+        }
+    }
+
+    /// If `call` truncates a file, drops its reservations beyond the new length. Extending a file
+    /// keeps them.
+    fn note_truncation(&mut self, call: &Syscall) {
+        if let Some((path, length)) = truncation(call)
             && let Ok(file) = fs::metadata(path)
             && length <= file.size()
             && let Some(reserved) = self.0.get_mut(&id_of(&file))
@@ -70,20 +77,22 @@ impl Reservations {
         let entries = fs::read_dir(directory).into_iter().flatten().flatten();
         let sizes = entries.map(|entry| match entry.metadata() {
             Ok(file) if file.is_dir() => self.used(&entry.path()),
-            Ok(file) => {
-                let reserved = self.0.get(&id_of(&file));
-                let whole = 0..file.size();
-                let unreserved =
-                    reserved.map_or_else(|| vec![whole.clone()], |ranges| ranges.gaps(&whole));
-                let data = unreserved
-                    .iter()
-                    .map(|gap| written(&entry.path(), &file, gap));
-                reserved.map_or(0, Ranges::total) + data.sum::<u64>()
-            }
+            Ok(file) => self.used_by_file(&entry.path(), &file),
             // The file was deleted after it was listed.
             Err(_) => 0,
         });
         sizes.sum()
+    }
+
+    /// Returns the space of the file at `path`: its reservations, and the data outside them.
+    fn used_by_file(&self, path: &Path, file: &fs::Metadata) -> u64 {
+        let whole = 0..file.size();
+        let Some(reserved) = self.0.get(&id_of(file)) else {
+            return written(path, file, &whole);
+        };
+        let unreserved = reserved.gaps(&whole);
+        let data: u64 = unreserved.iter().map(|gap| written(path, file, gap)).sum();
+        reserved.total() + data
     }
 }
 
@@ -124,7 +133,8 @@ fn written(path: &Path, metadata: &fs::Metadata, range: &Range<u64>) -> u64 {
     };
     let mut at = range.start;
     let mut total = 0;
-    // The search for data fails after the last of it.
+    // Add up the stretches from each start of data to the next hole. `SEEK_DATA` fails if no data
+    // follows, which ends the loop.
     while at < end
         && let Ok(data) = seek(&file, SeekFrom::Data(at))
     {
@@ -134,14 +144,15 @@ fn written(path: &Path, metadata: &fs::Metadata, range: &Range<u64>) -> u64 {
     total
 }
 
-/// Executes the statfs or fstatfs `call` for `directory`, but reports at most `free` bytes.
+/// Answers the statfs or fstatfs `call` for `directory`, by writing the result into the caller's
+/// memory. It reports at most `free` bytes. Returns `None` if that fails.
 pub(super) fn report_free_space(call: &Syscall, directory: &Path, free: u64) -> Option<()> {
     let real = statfs(directory).ok()?;
     let size = u64::try_from(real.f_bsize).ok()?;
     let blocks = free.checked_div(size)?;
     let id = rustix::fs::statvfs(directory).ok()?.f_fsid;
 
-    // A `struct statfs` of a 64-bit machine.
+    // A `struct statfs` of a 64-bit machine, which ends in four words of padding.
     let words: [u64; 15] = [
         u64::try_from(real.f_type).ok()?,
         size,

@@ -25,6 +25,7 @@ pub(super) fn is_below(directory: &Path, call: &Syscall, target: SyscallTarget) 
     match target {
         SyscallTarget::Descriptor(arg) => is_in(fs::read_link(descriptor(call, arg)).ok()),
         SyscallTarget::Name(at, name) => is_in(resolve_path(call, at, name)),
+        // These calls need disk space only if the name does not exist yet.
         SyscallTarget::NewName(at, name) | SyscallTarget::Opened(at, name, _) => {
             let path = resolve_path(call, at, name);
             let is_new = path
@@ -49,7 +50,9 @@ fn identity(path: &Path) -> Option<(u64, u64)> {
 /// Returns the caller's root directory if it is not this process's, as in a container.
 fn foreign_root(call: &Syscall) -> Option<PathBuf> {
     let root = PathBuf::from(format!("/proc/{}/root", call.thread));
-    // After `chroot`, the link names the directory, and so do the caller's other links.
+    // The link reads `/` both for our own root and for a container's, so their inodes must be
+    // compared. After a plain `chroot`, it names a directory of ours instead. The caller's other
+    // links then have our paths too, and need no translation.
     let is_detached = fs::read_link(&root).ok()? == Path::new("/");
     (is_detached && identity(&root)? != identity(Path::new("/"))?).then_some(root)
 }
@@ -64,6 +67,7 @@ fn is_in_volume(directory: &Path, call: &Syscall, path: &Path) -> bool {
         return false;
     };
     let entries = fs::read_dir(directory).into_iter().flatten().flatten();
+    // The container has other paths for its volumes, so compare devices and inodes instead.
     let volumes = entries
         .map(|entry| entry.path())
         .chain([directory.to_owned()]);
@@ -91,6 +95,8 @@ pub(super) fn resolve_path(call: &Syscall, at: Option<usize>, name: usize) -> Op
     let name = PathBuf::from(OsString::from_vec(c_string(call, call.args[name])?));
     let proc_entry = |entry: &str| PathBuf::from(format!("/proc/{}/{entry}", call.thread));
     let cwd_descriptor = word(libc::AT_FDCWD);
+    // An absolute path starts at the caller's root. A relative one starts at the descriptor, or at
+    // the working directory if there is none or it is `AT_FDCWD`.
     let (base, name) = match (name.strip_prefix("/"), at) {
         (Ok(below), _) => (proc_entry("root"), below),
         (Err(_), Some(arg)) if call.args[arg] & 0xffff_ffff != cwd_descriptor => {
