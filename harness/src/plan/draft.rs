@@ -127,7 +127,7 @@ pub(crate) struct Draft {
     #[serde(rename(serialize = "patient"))]
     pub(crate) long_timeout_clients: Option<u32>,
     /// Number of additional clients that only read, with a quarter of the request timeout [default:
-    /// 1 per node, or 3 for episodes, if the workload has reads]
+    /// 1 per node, or 4 for episodes, if the workload has reads]
     #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = count)]
     pub(crate) readers: Option<u32>,
     /// Request timeout [default: 1s, or longer if the warm-up shows a slow system]
