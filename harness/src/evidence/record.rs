@@ -220,8 +220,11 @@ pub(crate) enum Transition {
     Joining,
 }
 
-/// A node's last status report and the end of its log. It is used for diagnosis only and does not
-/// affect the verdict.
+/// A node's last status report and the end of its log, which describe a node that did not recover.
+///
+/// It also affects the verdict. `crash_prevented_recovery` in `checks/distinct.rs` reads
+/// `has_exited`, or `role` in older runs, to tell whether a crashed node stayed down. A failure to
+/// recover that such a crash explains is not a distinct finding.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct NodeStatus {
     pub(crate) node: String,

@@ -299,11 +299,17 @@ impl<'a> Runner<'a> {
     pub(super) async fn stop(mut self) -> Result<(Plan, RunRecord), RunError> {
         let setting = self.run.setting;
 
-        // A command of the target that never succeeded becomes a `declaration_error`: a mistake in
-        // the target's description, which is returned below.
+        // `tasks` runs the target's own commands, and shares `setting.declaration_error`. It stores
+        // an error there if a command never succeeded, and failed without a fault to explain it.
+        // That is a mistake in the target's description, which `check` returns after the cleanup.
         self.run.deployed.nodes.tasks.conclude();
+
+        // The checks need to know whether the history names the node that answered each successful
+        // operation, which may differ from the node to which it was sent.
         self.record.responders_known = Some(self.workers.context().knows_responders());
 
+        // The audit checks what the nodes report about their replication protocol. It runs in the
+        // background, and must outlast the nodes to see their last reports.
         let (plan, mut record, audit) = self.end_processes().await?;
 
         // If the user ran programs from the prompt, the history lacks their requests. The record
@@ -316,6 +322,7 @@ impl<'a> Runner<'a> {
         setting.parts.target.finish().await?;
         setting.declaration_error.check()?;
         record.signal = setting.interrupt.signal();
+        // This stores the audit's finding in `record.trace`.
         audit.end(&plan, &mut record).await?;
         Ok((plan, record))
     }

@@ -1,5 +1,11 @@
-//! Tests the volume with random operations and power losses. `tests/sandboxed/disk` compares it
-//! with ext4.
+//! Test support and tests for [`Volume`], the simulated file system.
+//!
+//! - A notation for file operations, such as `create a; write a 0 7 3; fsync a`. The tests of other
+//!   modules also use it, through [`empty`], [`apply`] and [`contents`].
+//! - A property test with random operations and power losses.
+//! - Tests of writeback, and of when inodes and space are freed.
+//!
+//! The comparison with ext4 is in `tests/sandboxed/disk`.
 
 use std::{collections::BTreeMap, ffi::OsStr, time::Duration};
 
@@ -30,6 +36,9 @@ fn parent_and_name<'a>(volume: &Volume, path: &'a str) -> Result<(u64, &'a OsStr
 }
 
 /// Applies one operation, which is written as its name, a path and further arguments.
+///
+/// `write PATH OFFSET BYTE LENGTH` writes `LENGTH` copies of `BYTE`. `crash /` is a power loss that
+/// keeps only what is durable.
 fn apply_op(volume: &mut Volume, op: &str) -> Result<(), Errno> {
     let attributes = Attributes::default();
     let now = Duration::ZERO;
@@ -83,6 +92,7 @@ pub(super) fn empty(directories: Directories) -> Volume {
     Volume::new(directories, Attributes::default(), PageStore::for_test())
 }
 
+/// Returns each path in `volume`, with its bytes if it is a regular file.
 pub(super) fn contents(volume: &Volume) -> BTreeMap<String, Option<Vec<u8>>> {
     let contents = volume.walk().into_iter().map(|(path, number)| {
         let path = path.display().to_string();
@@ -166,6 +176,9 @@ fn unlinked_file_is_freed_when_closed() {
 #[test]
 fn old_changes_are_written_back() {
     use Directories::{Journalled, Strict};
+    // Without an fsync, the journal commits a new name after 5 s (`COMMIT_NS` in `durability.rs`),
+    // and data is written back after 30 s (`WRITEBACK_NS`). With `Strict`, the name also takes
+    // 30 s. Each case has the seconds until the power loss, and the file's length if it survives.
     let cases = [
         (Journalled, 4, None),
         (Journalled, 6, Some(0)),
@@ -191,6 +204,8 @@ fn old_changes_are_written_back() {
 #[test]
 fn excess_unsynced_data_is_written_back() {
     let mut volume = empty(Directories::Journalled);
+    // A file has at most 16 MiB of unsynced writes (`PENDING_MAX` in `file.rs`), so the 17th write
+    // of 1 MiB makes the older half of them durable. All write the same bytes.
     let writes = "write a 0 1 1048576;".repeat(17);
     apply(&mut volume, &format!("create a; {writes} crash /"));
     assert_eq!(contents(&volume)["a"], Some(vec![1; 1 << 20]));
@@ -200,6 +215,8 @@ fn excess_unsynced_data_is_written_back() {
 fn space_query_is_a_hit_only_without_room() {
     let mut state = DiskState::new(empty(Directories::Journalled));
     let id = DiskFaultId(1);
+    // The fault leaves 8 KiB. A query counts as a hit of the fault once less than one block is free
+    // (`ROOM_MIN` in `disk_state.rs`).
     state.install(id, DiskFaultKind::FullAfter(8));
     assert_eq!((state.free_space(), state.hits(id)), (8192, Some(0)));
     apply(&mut state.volume, "create a; write a 0 7 8000");

@@ -1,8 +1,11 @@
 //! Spreads a theme's alternatives and workloads evenly over consecutive seeds.
 //!
-//! A theme's episodes are numbered across seeds, and that number is the episode's *turn*. Each
-//! choice takes the alternative that earlier turns have *played* (chosen) least. Ties go to the one
-//! played least under the same *settings*, such as the cluster size and the target's flags.
+//! A *pass* is one episode of each theme, and a long run has several passes. An episode's *turn* is
+//! `seed - 1 + pass`, with passes counted from 0. Seed 1 thus begins with turn 0, and each later
+//! seed or pass is one turn further.
+//!
+//! Each choice takes the alternative that earlier turns have *played* (chosen) least. Ties go to
+//! the one played least under the same *settings*, such as the cluster size and the target's flags.
 //!
 //! A plan depends only on its seed, so nothing is read from earlier runs. Their choices are
 //! recomputed instead, from the start of a *cycle* of turns. That assumes that each episode makes a
@@ -26,16 +29,21 @@ pub(super) struct Turns {
     /// The turn with which the cycle began.
     first: u64,
     /// `shared[i][j]`, for `j <= i`, is the number of settings that have the same value in the
-    /// episodes `i` and `j` of the cycle.
+    /// episodes `i` and `j` of the cycle. The matrix is triangular because an episode is compared
+    /// only with earlier ones and with itself. For episodes with the settings `[a, x]`, `[a, y]`
+    /// and `[b, y]`, the rows are `[2]`, `[1, 2]` and `[0, 1, 2]`.
     shared: Vec<Vec<usize>>,
 }
 
 impl Turns {
-    /// Returns the episodes up to `turn`. `settings` has a row for each of [`seeds_of_cycle`]. Any
-    /// further episodes are later passes of the last seed.
+    /// Returns the episodes from the start of the cycle up to `turn`.
+    ///
+    /// `settings` has a row for each of [`seeds_of_cycle`], so its last row is that of the current
+    /// seed. After the run's first pass, there can be more episodes than rows. The further episodes
+    /// belong to the same run, so they use the last row.
     pub(super) fn new(turn: u64, settings: &[Vec<String>]) -> Self {
         let earlier = usize::try_from(turn % CYCLE).expect("a cycle is short");
-        let row = |index: usize| {
+        let settings_of = |index: usize| {
             settings
                 .get(index)
                 .or(settings.last())
@@ -46,8 +54,8 @@ impl Turns {
         let mut shared = Vec::new();
         for index in 0..=earlier {
             let in_common = |other| {
-                row(index)
-                    .zip(row(other))
+                settings_of(index)
+                    .zip(settings_of(other))
                     .filter(|(ours, theirs)| ours == theirs)
                     .count()
             };

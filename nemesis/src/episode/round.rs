@@ -3,6 +3,9 @@
 //! A *theme* describes a dangerous situation, a *round* is one attempt at it, and an *episode* is a
 //! series of rounds. A round either lists its steps, or has settings from which they are generated
 //! during the run. An episode *extends* if the run may add further generated rounds.
+//!
+//! A generated round leads the cluster through several *terms*, each of which is one election and
+//! the leadership that follows it. Its settings are therefore called `terms`.
 
 use serde::{Deserialize, Serialize};
 
@@ -61,7 +64,8 @@ pub struct Round {
     /// The steps, in order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub steps: Vec<Step>,
-    /// The settings from which the run generates the steps, if the round lists none.
+    /// The settings from which the run generates the steps, if the round lists none. Those steps
+    /// lead the cluster through several election terms.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub terms: Option<TermSettings>,
 }
@@ -138,12 +142,15 @@ impl Round {
         self.fault_count() > 0 || self.possible_steps().iter().any(closes_links)
     }
 
-    /// Returns the number of the round's faults and admin commands.
+    /// Returns the number of faults and admin commands in the listed steps. Unlike
+    /// [`Self::faults`], it ignores control steps, and is 0 if the steps are yet to be generated.
     pub fn fault_count(&self) -> usize {
         self.steps.iter().filter_map(Step::fault).count()
     }
 
-    /// Returns the round's faults, with invented nodes for their placeholders.
+    /// Returns examples of the faults and admin commands that the round may use, with invented
+    /// nodes for their placeholders. They also cover generated steps, and control steps such as
+    /// gates, so there may be more than [`Self::fault_count`].
     pub fn faults(&self, model: &ClusterModel) -> impl Iterator<Item = FaultSpec> {
         self.possible_steps()
             .into_iter()

@@ -1,6 +1,14 @@
 //! Schedules the faults that the random planner does not generate: a target's custom faults, admin
 //! operations and upgrades, and the sweeps of crash points and file damage.
 //!
+//! These are the *declared* faults: they follow from what the target declares or supports, as the
+//! [`ClusterModel`] describes it. The user selects them in `--nemesis`, by the name of a custom
+//! fault or of one of the `BUILT_IN_NEMESES`.
+//!
+//! - [`declared_names`] lists the names that the target supports.
+//! - [`named_bursts`] fills a given time with the faults of the selected names.
+//! - [`declared_bursts`] takes no names, and has each declared fault once, except for the sweeps.
+//!
 //! The results are [`Burst`]s: groups of overlapping faults, each with the fault-free time after
 //! it. A *sweep* repeats one kind of fault at many places. A *crash point* is the moment before or
 //! after a disk operation.
@@ -40,20 +48,21 @@ const REST_MS: u64 = 500;
 /// Returns the faults of a nemesis for a seed, or none if the cluster does not support it.
 type Steps = fn(&ClusterModel, u64) -> Vec<Burst>;
 
-/// The nemeses for faults that have no generator, by their names in `--nemesis`.
-const ADDED: [(&str, Steps); 3] = [
+/// The nemeses that this file defines, by their names in `--nemesis`. Unlike those of custom
+/// faults, these names are the same for every target.
+const BUILT_IN_NEMESES: [(&str, Steps); 3] = [
     ("upgrade", upgrades),
     (CRASH_POINTS, crash_points),
     (FILE_DAMAGE, file_damage),
 ];
 
-/// Returns the names of the added nemeses and custom faults that `model` supports.
+/// Returns the names of the custom faults and built-in nemeses that `model` supports.
 pub fn declared_names(model: &ClusterModel) -> Vec<&str> {
-    let added = ADDED
+    let built_in = BUILT_IN_NEMESES
         .iter()
         .filter(|(_, steps)| !steps(model, 0).is_empty());
     let custom = model.custom.keys().map(String::as_str);
-    custom.chain(added.map(|(name, _)| *name)).collect()
+    custom.chain(built_in.map(|(name, _)| *name)).collect()
 }
 
 /// Returns true if the nemesis `name` is a sweep, which tests many cases in quick succession. It
@@ -78,7 +87,7 @@ pub fn declared_bursts(model: &ClusterModel, seed: u64) -> Vec<Burst> {
     bursts
 }
 
-/// Returns about `time_ms` of bursts for `names`, which are custom faults or nemeses of this file,
+/// Returns about `time_ms` of bursts for `names`, which are custom faults or built-in nemeses,
 /// and take turns. `duration_ms` is the range for the duration of a custom fault, and `interval_ms`
 /// for the time after a fault that is not part of a sweep.
 pub fn named_bursts(
@@ -96,7 +105,8 @@ pub fn named_bursts(
     for turn in 0.. {
         let count_before = bursts.len();
         for name in names {
-            let next = match ADDED.iter().find(|(added, _)| *added == name) {
+            let built_in = BUILT_IN_NEMESES.iter().find(|(known, _)| *known == name);
+            let next = match built_in {
                 Some((_, steps)) if is_sweep(name) => {
                     steps(model, seed).into_iter().cycle().nth(turn)
                 }

@@ -1,6 +1,10 @@
-//! Determines the *traits* of an incident: which operation went wrong, whether a leader answered
-//! it, and whether a partition had cut that node off. A known finding can be restricted to certain
+//! Determines the *traits* of an anomaly: which operation went wrong, whether a leader answered it,
+//! and whether a node answered while it was cut off. A known finding can be restricted to certain
 //! traits.
+//!
+//! The inputs are the anomaly's [`Scene`], which holds its times and its operations, and the run's
+//! [`Course`], which holds the faults and the polled statuses. A [`Witness`] is one operation of
+//! the anomaly, with its times and its node.
 
 use super::Course;
 use super::evidence::was_answered_alone;
@@ -9,18 +13,21 @@ use super::witnesses::Witness;
 use crate::evidence::POLL_LAG_NS;
 use crate::finding::traits::{Responder, Traits};
 
-/// Returns the traits of `scene`, which holds the times and the operations of one anomaly.
+/// Returns the traits of the anomaly that `scene` describes.
 ///
 /// `knows_responders` says whether the history names the node that answered each operation, and not
 /// only the node to which it was sent.
 pub(super) fn of(scene: &Scene<'_>, course: &Course<'_>, knows_responders: bool) -> Traits {
+    // The culprit is the lost or duplicated write, or else the operation with the illegal result.
+    let culprit = scene.culprit;
     let is_cut_off =
         || (course.faults.iter()).any(|fault| was_answered_alone(scene, fault, course.nodes));
 
     Traits {
-        operation: scene.culprit.map(|culprit| culprit.f.clone()),
-        answered_by: scene.culprit.and_then(|it| responder(it, course)),
-        cut_off: (knows_responders && scene.culprit.is_some()).then(is_cut_off),
+        // As in Jepsen, `f` is the name of the operation's function, such as `read`.
+        operation: culprit.map(|operation| operation.f.clone()),
+        answered_by: culprit.and_then(|operation| responder(operation, course)),
+        cut_off: (knows_responders && culprit.is_some()).then(is_cut_off),
     }
 }
 

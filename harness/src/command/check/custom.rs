@@ -14,15 +14,24 @@ use crate::plan::{read_stored, read_workload};
 use ordeal_checker::check::{CheckError, FileError};
 use std::path::Path;
 
-/// Returns the custom workload of `history`: the one that `--workload` names, or else the one in
-/// the plan of its run, after approval.
+/// Returns the custom workload with which to check `history`, or `None` for a built-in check.
+///
+/// `--workload` takes a path, which becomes `args.workload_file`, or the name of a built-in
+/// workload, which becomes `args.workload`. If no option selects a check, the history of a run gets
+/// the custom workload in that run's plan, whose programs the user must approve.
 pub(super) fn workload_of(history: &Path, args: &CheckArgs) -> Result<Option<Definition>, Failure> {
     if let Some(path) = &args.workload_file {
         return Ok(Some(read_workload(path)?));
     }
-    if args.workload.is_some() || args.selects_model() || !is_run_history(history, args)? {
+    let selects_built_in_check = args.workload.is_some() || args.selects_model();
+    if selects_built_in_check {
         return Ok(None);
     }
+    // Only the history of a run has a plan next to it.
+    if !is_run_history(history, args)? {
+        return Ok(None);
+    }
+
     let plan = read_stored(&history.with_file_name("plan.toml"));
     let custom = plan.ok().and_then(|plan| plan.clients.custom);
     approval::require_workload(custom.as_ref(), args.yes)?;

@@ -161,47 +161,66 @@ fn kind(service: &Service, all: &[Service]) -> (Kind, Option<&'static str>) {
     const MAY_BE_JOB: &str = "may be a job; if it ends, set `one_shot = true`";
     const IS_AWAITED: &str = "may be a job, but others wait for its health check; if it ends, \
                               make its command sleep afterward";
-    let others = || others(service, all);
+    if is_awaited(service, all, Condition::Completed) {
+        return (Kind::Job, None);
+    }
+
     let lasting = lasting_kind(service, all);
-    let is_awaited =
-        |condition| others().any(|other| other.dependencies.get(&service.name) == Some(&condition));
-
-    // Each of these facts rules out a job, unless another service waits for its completion.
-    let always_restarts = matches!(
-        service.restart.as_deref(),
-        Some("always" | "unless-stopped")
-    );
-    let must_last = always_restarts
-        || others().any(|other| other.mentions.contains(&service.name))
-        || is_idle(service)
-        || service.has_test_commands
-        || !service.ports.is_empty();
-
-    // A name such as `init` suggests a job, unless every service has such a name.
-    let has_job_name =
-        has_word(&service.name, JOBS) && others().any(|other| !has_word(&other.name, JOBS));
-    // A twin runs the same program without a job's name, so both are probably servers.
-    let has_twin = others().any(|other| service.is_like(other) && !has_word(&other.name, JOBS));
-    // A leaf uses other services, but none needs it.
-    let is_leaf = !is_needed(service, all) && others().any(|other| service.uses(other));
-    let may_be_job = has_job_name || is_leaf && !has_twin && !is_replicated(service, all);
-    let is_likely_job = if has_job_name {
-        !has_twin || !service.has_command()
-    } else {
-        seems_to_end(service, all)
-    };
-
-    if is_awaited(Condition::Completed) {
-        (Kind::Job, None)
-    } else if must_last || !may_be_job {
+    if must_keep_running(service, all) || !may_be_job(service, all) {
         (lasting, None)
-    } else if is_awaited(Condition::Healthy) {
+    } else if is_awaited(service, all, Condition::Healthy) {
         (lasting, Some(IS_AWAITED))
-    } else if is_likely_job {
+    } else if is_likely_job(service, all) {
         (Kind::Job, Some(IS_JOB))
     } else {
         (lasting, Some(MAY_BE_JOB))
     }
+}
+
+/// Returns true if another service depends on `service` with `condition`.
+fn is_awaited(service: &Service, all: &[Service], condition: Condition) -> bool {
+    others(service, all).any(|other| other.dependencies.get(&service.name) == Some(&condition))
+}
+
+/// Returns true if some fact shows that `service` is meant to keep running.
+fn must_keep_running(service: &Service, all: &[Service]) -> bool {
+    let always_restarts = matches!(
+        service.restart.as_deref(),
+        Some("always" | "unless-stopped")
+    );
+    always_restarts
+        || others(service, all).any(|other| other.mentions.contains(&service.name))
+        || is_idle(service)
+        || service.has_test_commands
+        || !service.ports.is_empty()
+}
+
+/// Returns true if the name of `service`, or its place among the others, suggests a job.
+fn may_be_job(service: &Service, all: &[Service]) -> bool {
+    // A leaf uses other services, but none needs it.
+    let is_leaf = !is_needed(service, all) && others(service, all).any(|other| service.uses(other));
+    let is_unique = !has_twin(service, all) && !is_replicated(service, all);
+    has_job_name(service, all) || is_leaf && is_unique
+}
+
+/// Returns true if `service`, which [may be a job](may_be_job), probably is one.
+fn is_likely_job(service: &Service, all: &[Service]) -> bool {
+    if has_job_name(service, all) {
+        !has_twin(service, all) || !service.has_command()
+    } else {
+        seems_to_end(service, all)
+    }
+}
+
+/// Returns true if `service` has a name such as `init`, unless every service has such a name.
+fn has_job_name(service: &Service, all: &[Service]) -> bool {
+    has_word(&service.name, JOBS) && others(service, all).any(|other| !has_word(&other.name, JOBS))
+}
+
+/// Returns true if a service without a job's name runs the same program as `service`, which
+/// suggests that both are servers.
+fn has_twin(service: &Service, all: &[Service]) -> bool {
+    others(service, all).any(|other| service.is_like(other) && !has_word(&other.name, JOBS))
 }
 
 /// Returns true if another service of the same image runs the program of `service`, apart from the

@@ -149,6 +149,10 @@ fn unsupported_faults(service: &Service, storage: &Storage<'_>, only_tests: bool
     Some(Value::Table(entries.collect()))
 }
 
+fn has_health_check(service: &Service) -> bool {
+    !service.health_command().is_empty()
+}
+
 impl<'a> Writer<'a> {
     fn new(project: &'a str, services: &'a [Service], taken: &mut BTreeSet<String>) -> Self {
         let mut names = BTreeMap::new();
@@ -217,6 +221,38 @@ impl<'a> Writer<'a> {
         group: &Group<'_>,
         import: &mut Import,
     ) -> Vec<String> {
+        let mut after = Vec::new();
+        for (name, condition) in &service.dependencies {
+            let needs_only_start = *condition == Condition::Started;
+            let dependency = self.services.iter().find(|other| other.name == *name);
+            let enforced = dependency
+                .filter(|other| !needs_only_start || !self.may_wait_for(other, service, group));
+            let Some(dependency) = enforced else {
+                let key = format!("services.{}.depends_on.{name}", service.name);
+                import.ignored.push(key);
+                continue;
+            };
+
+            after.push(self.names[&**name].clone());
+            if needs_only_start && has_health_check(dependency) {
+                import.notes.push(format!(
+                    "{0} waits until {name} is healthy, which Compose does not; if that \
+                     needs {0}, remove {name} from `after`",
+                    service.name
+                ));
+            }
+        }
+        after
+    }
+
+    /// Returns true if `dependency` may be unable to become ready before `service`, a member of
+    /// `group`, has started.
+    fn may_wait_for(&self, dependency: &Service, service: &Service, group: &Group<'_>) -> bool {
+        // A replica may not become ready until its peers have started.
+        if group.contains(&dependency.name) {
+            return true;
+        }
+
         // A service is held up if it cannot do its work before `service` has started.
         let is_held_up = |other: &&Service| {
             other.name == service.name
@@ -224,40 +260,18 @@ impl<'a> Writer<'a> {
                 || other.kind != Kind::Server && other.uses(service)
         };
         let held_up = Vec::from_iter(self.services.iter().filter(is_held_up));
-        let holds_up_setup = held_up.iter().any(|held| held.kind != Kind::Server);
-        let has_check = |other: &Service| !other.health_command().is_empty();
 
-        // A replica may not become ready until its peers have started, and a health check may not
-        // pass until a job or a tool has formed the cluster, or a service that it names is up.
-        let may_wait_for_us = |other: &Service| {
-            let names_us = held_up
-                .iter()
-                .any(|held| other.mentions.contains(&held.name));
-            group.contains(&other.name)
-                || has_check(other) && holds_up_setup
-                || names_us && (has_check(other) || other.kind == Kind::Job)
-        };
-
-        let mut after = Vec::new();
-        for (name, condition) in &service.dependencies {
-            let other = self.services.iter().find(|other| other.name == *name);
-            let is_enforced =
-                |other: &Service| *condition != Condition::Started || !may_wait_for_us(other);
-            if other.is_some_and(is_enforced) {
-                after.push(self.names[&**name].clone());
-                if *condition == Condition::Started && other.is_some_and(has_check) {
-                    import.notes.push(format!(
-                        "{0} waits until {name} is healthy, which Compose does not; if that \
-                         needs {0}, remove {name} from `after`",
-                        service.name
-                    ));
-                }
-            } else {
-                let key = format!("services.{}.depends_on.{name}", service.name);
-                import.ignored.push(key);
-            }
+        // A health check may not pass until a job or a client has formed the cluster.
+        let has_check = has_health_check(dependency);
+        if has_check && held_up.iter().any(|held| held.kind != Kind::Server) {
+            return true;
         }
-        after
+
+        // A health check or a job may need the services whose host names are in its settings.
+        let names_held_up = held_up
+            .iter()
+            .any(|held| dependency.mentions.contains(&held.name));
+        names_held_up && (has_check || dependency.kind == Kind::Job)
     }
 
     /// Returns the names of the nodes of `service`, among them those that Compose generates.

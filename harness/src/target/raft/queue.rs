@@ -34,6 +34,14 @@ fn large_value_number(name: &str) -> Value {
         .map_or_else(|_| json!(name), Value::from)
 }
 
+/// Returns the integer that an `element` of the list represents, without reading its large value.
+fn element_number(element: Value) -> Value {
+    match element {
+        Value::String(name) => large_value_number(&name),
+        number => number,
+    }
+}
+
 impl RaftClient {
     /// Enqueues an integer, or the large value that represents one.
     pub(super) async fn enqueue(&self, element: Value) -> Result<Reply, Reply> {
@@ -58,6 +66,8 @@ impl RaftClient {
     /// Removes up to `limit` elements from the head of the queue, using several transactions if
     /// there are many large values. A transaction that conflicts with another client changes
     /// nothing and is retried.
+    ///
+    /// `limit` is 1 for a dequeue, and `usize::MAX` for a drain.
     pub(super) async fn take(&self, limit: usize) -> Reply {
         // This collects notes on corrupted values, which no client has enqueued.
         let mut foreign = ForeignValues::default();
@@ -69,41 +79,29 @@ impl RaftClient {
                 // A read removes nothing, so even its timeout is a definite failure.
                 Err(reply) => return interrupted(reply.harmless_if(true), taken, limit),
             };
-            let mut list = match seen.value {
-                Some(Value::Array(list)) => list,
-                _ => Vec::new(),
-            };
-            // From here on, `list` has only the elements that this transaction removes.
-            let rest = list.split_off(batch_size(&list, limit));
+            let (batch, rest) = split_batch(seen.value, limit);
             // The index of the last modification is 0 if the key does not exist.
-            if seen.mod_index == 0 || list.is_empty() {
+            if seen.mod_index == 0 || batch.is_empty() {
                 return foreign.annotate(ok(to_result(taken, limit), &seen.meta));
             }
+
+            // Remove the batch, provided that no other client has changed the list since the read.
+            let is_last_batch = limit == 1 || rest.is_empty();
             let unchanged = equal(QUEUE.to_owned(), GuardTarget::ModIndex(seen.mod_index));
-            let is_complete = limit == 1 || rest.is_empty();
-            let write = MicroOp::Write {
-                key: QUEUE.to_owned(),
-                value: Value::Array(rest),
-            };
-            let keys = list.iter().filter_map(Value::as_str).map(large_value_key);
-            let read_and_delete = keys.flat_map(|key| [read(key.clone()), MicroOp::Delete { key }]);
-            let steps = [write].into_iter().chain(read_and_delete).collect();
+            let steps = removal_steps(&batch, rest);
             match self.transact(vec![unchanged], steps).await {
                 Ok(response) if response.succeeded => {
-                    taken.extend(resolve_large_values(list, &response.ops, &mut foreign));
-                    if is_complete {
+                    taken.extend(resolve_large_values(batch, &response.ops, &mut foreign));
+                    if is_last_batch {
                         return foreign.annotate(ok(to_result(taken, limit), &response.meta));
                     }
                     conflicts = 0;
                 }
                 Ok(_) => conflicts += 1,
                 Err(reply) => {
-                    // The transaction may have removed these elements, so the reply must list them.
+                    // The transaction may have removed the batch, so the reply must list it.
                     if reply.outcome.is_info() {
-                        taken.extend(list.into_iter().map(|element| match element {
-                            Value::String(name) => large_value_number(&name),
-                            number => number,
-                        }));
+                        taken.extend(batch.into_iter().map(element_number));
                     }
                     return interrupted(reply, taken, limit);
                 }
@@ -112,6 +110,31 @@ impl RaftClient {
         let reply = Reply::fail("CONTENDED", "every attempt conflicted with another client");
         interrupted(reply, taken, limit)
     }
+}
+
+/// Splits the `stored` list into the batch that one transaction removes, and the rest.
+fn split_batch(stored: Option<Value>, limit: usize) -> (Vec<Value>, Vec<Value>) {
+    let mut list = match stored {
+        Some(Value::Array(list)) => list,
+        _ => Vec::new(),
+    };
+    let rest = list.split_off(batch_size(&list, limit));
+    (list, rest)
+}
+
+/// Returns the steps that replace the list with `rest`, and then read and delete each large value
+/// in `batch`.
+fn removal_steps(batch: &[Value], rest: Vec<Value>) -> Vec<MicroOp> {
+    let mut steps = vec![MicroOp::Write {
+        key: QUEUE.to_owned(),
+        value: Value::Array(rest),
+    }];
+    for name in batch.iter().filter_map(Value::as_str) {
+        let key = large_value_key(name);
+        steps.push(read(key.clone()));
+        steps.push(MicroOp::Delete { key });
+    }
+    steps
 }
 
 /// Returns the result of a dequeue (one element) if `limit` is 1, or else of a drain (a list).

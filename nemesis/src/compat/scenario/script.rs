@@ -1,5 +1,7 @@
-//! A scenario's steps in the stable API, which supports only clusters of identical nodes. The
-//! methods delegate to the current type, [`StepList`].
+//! A scenario's steps in the stable API, which supports only clusters of identical nodes.
+//!
+//! The methods delegate to [`StepList`]. `current()` converts a value of the stable API to the type
+//! that ordeal now uses internally, and `released()` converts in the other direction.
 
 use std::time::Duration;
 
@@ -22,6 +24,7 @@ pub struct Script {
 }
 
 impl Script {
+    /// Converts the script to its internal counterpart.
     pub(super) fn current(&self) -> StepList {
         StepList::new(self.steps.iter().map(Step::current).collect())
     }
@@ -33,12 +36,14 @@ impl Script {
     ///
     /// Returns the error of the first invalid step.
     pub fn check(&self, count: u16) -> Result<Schedule, ScriptError> {
-        Ok(self.current().check_in(&uniform(count))?.released())
+        let fault_plan = self.current().check_in(&uniform(count))?;
+        Ok(fault_plan.released())
     }
 
-    /// Returns two steps whose faults are too close by the [atlas](crate::planner::atlas). The
-    /// first makes a node lose stored data, and the second may prevent other nodes from having a
-    /// copy of that data.
+    /// Returns two steps whose faults are so close in time that even a correct system could lose
+    /// data. The first makes a node lose stored data, and the second may prevent other nodes from
+    /// having a copy of that data. The [atlas](crate::planner::atlas) has the rules for which disks
+    /// may be destroyed, and when.
     pub fn too_close(&self, count: u16) -> Option<StepPair> {
         self.current().too_close_in(&uniform(count))
     }
@@ -59,6 +64,7 @@ impl Script {
     }
 }
 
+/// Returns the model of a cluster of `count` identical nodes.
 pub(super) fn uniform(count: u16) -> ClusterModel {
     ClusterModel::new(Topology::uniform(count))
 }

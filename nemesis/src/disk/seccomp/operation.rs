@@ -130,6 +130,10 @@ impl DiskOperation {
         calls.iter().chain(legacy).copied()
     }
 
+    /// Returns the numbers of the system calls to intercept for this kind of operation.
+    ///
+    /// They always include `io_submit`, whose asynchronous requests may be reads, writes or syncs.
+    /// It is in no table, because `aio::requests` first decodes it into the equivalent plain calls.
     pub(super) fn calls(self) -> impl Iterator<Item = i64> {
         self.table()
             .map(|(number, _)| number)

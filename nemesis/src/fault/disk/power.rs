@@ -9,6 +9,10 @@
 //! The node is isolated first, so that no packet leaves it after the moment of the power loss.
 //! Replacing the namespace discards its sockets without a FIN or RST, as peers would see it after a
 //! real power loss.
+//!
+//! The result states two independent facts: whether the fault took effect, and whether it is
+//! *healed*, which means that no part of it can still be active. If no node is killed, an `Abort`
+//! reports them. Otherwise the fault continues despite errors, and [`Failures`] collects both.
 
 use std::collections::BTreeSet;
 
@@ -54,7 +58,10 @@ pub(crate) fn inject(pending: Injection<'_, Pending>, fault: &PowerLoss) -> Faul
         // No node was killed, so only the partition has to be undone.
         Err(mut abort) => {
             if let Err(error) = network.heal(partition) {
-                abort.healed &= failed_heal(&error).healed;
+                // The fault is healed only if no kill timed out and the partition is gone. It can
+                // be gone despite the error, for example if another program removed its rules.
+                let is_partition_gone = failed_heal(&error).healed;
+                abort.healed &= is_partition_gone;
             }
             return Err(abort);
         }
@@ -71,7 +78,8 @@ pub(crate) fn inject(pending: Injection<'_, Pending>, fault: &PowerLoss) -> Faul
     // can take more than a second if the backend cannot replace its namespace.
     let mut active = announced.activate_since(isolated_ns);
     // After any failure, a node may have survived, kept its unsynced writes or stayed reachable.
-    // That would not be a power loss, so the fault is not confirmed.
+    // That would not be a power loss, so the fault is not confirmed. Otherwise, emit the
+    // `installed` event now, so that a waiting scenario can continue while the power is off.
     if failures.is_empty() {
         active.confirm(&Confirmation::PowerLost {
             nodes: lost.clone(),
@@ -82,9 +90,13 @@ pub(crate) fn inject(pending: Injection<'_, Pending>, fault: &PowerLoss) -> Faul
     if let Err(error) = network.heal(partition) {
         let abort = failed_heal(&error);
         failures.push(format!("failed to reconnect the node: {}", abort.reason));
+        // `push` only records the error. This marks the fault as unhealed if the partition may
+        // still be active.
         failures.note_healed(abort.healed);
     }
     Restarter::new(context, processes).restart_all(&mut lost, &mut failures);
+    // Unlike `active.confirm`, this builds the final outcome. Its evidence now includes the
+    // replacement processes, and any failure makes the effect indeterminate.
     Ok(failures.confirm(Confirmation::PowerLost { nodes: lost }))
 }
 

@@ -71,7 +71,11 @@ impl Origin {
     }
 
     /// Wraps `proof`, the evidence of the fault itself, in a record of its crash point or cause.
-    /// Returns `proof` unchanged if the fault has neither.
+    ///
+    /// A crash point takes precedence, but it wraps only a *measurement*: plain evidence that the
+    /// stable API can represent, such as the killed processes. `Confirmation::proof` relies on
+    /// that. Other evidence, such as the output of a custom command, omits the crash point and gets
+    /// only the cause. If there is nothing to add, `proof` is returned unchanged.
     pub(super) fn attach_to(&self, proof: Confirmation) -> Confirmation {
         match (&self.point, &self.cause) {
             (Some(reached), _) if proof.is_measurement() => Confirmation::CrashPoint {

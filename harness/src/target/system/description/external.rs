@@ -219,34 +219,39 @@ impl External {
         addresses: &[Ipv4Addr],
     ) -> Option<(String, Vec<String>)> {
         let command = self.commands.get(&step.class)?.get(step.action)?;
-        let index = |node: Node| usize::from(node.0) - 1;
-        let peer_ip = |node: Node| {
-            let listed = self.nodes[index(node)].peer_ip;
-            listed.unwrap_or(addresses[index(node)]).to_string()
-        };
-        let host = |node: Node| self.nodes[index(node)].host().to_owned();
-        // The sources of a partition are the nodes whose packets `node` must drop.
-        let sources = |show: &dyn Fn(Node) -> String| {
-            Vec::from_iter(step.sources.iter().copied().map(show)).join(",")
-        };
+        let values = self.placeholder_values(step, node, addresses);
+        let command = command.iter().map(|arg| expand(arg, &values)).collect();
+        Some((key(step.class, step.action), command))
+    }
 
-        let values = [
+    /// Returns each placeholder of a fault, with its value in `step` for `node`.
+    fn placeholder_values(
+        &self,
+        step: &ExternalStep,
+        node: Node,
+        addresses: &[Ipv4Addr],
+    ) -> [(&'static str, String); 5] {
+        // The sources of a partition are the nodes whose packets `node` must drop.
+        let mut source_ips = Vec::new();
+        let mut source_hosts = Vec::new();
+        for &source in &step.sources {
+            source_ips.push(self.peer_ip(source, addresses).to_string());
+            source_hosts.push(self.nodes[index_of(source)].host());
+        }
+
+        [
             ("{fault}", step.name.clone()),
             ("{expiry}", self.expiry().as_secs().to_string()),
-            ("{peer_ip}", peer_ip(node)),
-            ("{sources}", sources(&peer_ip)),
-            ("{source_hosts}", sources(&host)),
-        ];
+            ("{peer_ip}", self.peer_ip(node, addresses).to_string()),
+            ("{sources}", source_ips.join(",")),
+            ("{source_hosts}", source_hosts.join(",")),
+        ]
+    }
 
-        let expand = |text: &str| {
-            let replace = |text: String, (name, value): &(&str, String)| text.replace(name, value);
-            values.iter().fold(text.to_owned(), replace)
-        };
-        // Placeholders such as `{host}` are expanded later, so each escaped brace, `{{`, must stay
-        // intact and must not start a placeholder here.
-        let expand_arg = |arg: &String| Vec::from_iter(arg.split("{{").map(expand)).join("{{");
-        let command = command.iter().map(expand_arg).collect();
-        Some((key(step.class, step.action), command))
+    /// Returns the address from which the packets of `node` reach the other nodes.
+    fn peer_ip(&self, node: Node, addresses: &[Ipv4Addr]) -> Ipv4Addr {
+        let index = index_of(node);
+        self.nodes[index].peer_ip.unwrap_or(addresses[index])
     }
 
     /// Returns the reason why faults of `class` cannot be injected, if there is one.
@@ -291,6 +296,27 @@ impl External {
             None => Ok(()),
         }
     }
+}
+
+/// Returns the position of `node` in a list that starts with n1.
+fn index_of(node: Node) -> usize {
+    usize::from(node.0) - 1
+}
+
+/// Replaces each placeholder of `values` in `arg`.
+///
+/// Other placeholders, such as `{host}`, are expanded later, so each escaped brace, `{{`, must stay
+/// intact and must not start a placeholder here.
+fn expand(arg: &str, values: &[(&str, String)]) -> String {
+    let mut parts = Vec::new();
+    for part in arg.split("{{") {
+        let mut part = part.to_owned();
+        for (placeholder, value) in values {
+            part = part.replace(*placeholder, value);
+        }
+        parts.push(part);
+    }
+    parts.join("{{")
 }
 
 fn key(class: FaultClass, action: ExternalAction) -> String {

@@ -27,6 +27,16 @@ const LIST_PLACEHOLDERS: [&str; 6] = ["id", "ip", "port", "node", "data", "home"
 /// Further placeholders for all templates, including those of lists. They are not reserved: files
 /// for earlier releases may have an option or a list of the same name, which takes precedence.
 const NODE_PLACEHOLDERS: [&str; 3] = ["host", "role", "index"];
+/// Further placeholders for all templates except those of lists. They are not reserved either.
+const CLUSTER_PLACEHOLDERS: [&str; 4] = [
+    // The directory that all nodes share.
+    "shared",
+    // The run's key prefix in an external cluster, and otherwise empty.
+    "prefix",
+    // The address and the host name of the first node in the node's group.
+    "first_ip",
+    "first_host",
+];
 
 /// The upper limit of `client.max_concurrent_requests`.
 const CONCURRENT_REQUESTS_MAX: u32 = 1024;
@@ -40,6 +50,7 @@ pub(super) fn check(description: &Description) -> Result<(), SystemError> {
     check_lists_and_options(description)?;
     check_guarantees(description)?;
     check_templates(description)?;
+    check_list_entries(description)?;
     // This checks the paths of configuration files with the default of each option.
     description.resolve_options(&BTreeMap::new()).map(drop)
 }
@@ -164,46 +175,49 @@ fn check_guarantees(description: &Description) -> Result<(), SystemError> {
     Ok(())
 }
 
-/// Checks that each template uses only the placeholders that are available to it, and that the
-/// role or group of each list exists.
+/// Checks that each template outside the lists uses only the placeholders that are available to it.
 fn check_templates(description: &Description) -> Result<(), SystemError> {
-    let ports = || port_names(description).into_iter();
-    let defined = description
+    let user_defined = description
         .lists
         .keys()
         .chain(description.options.keys())
-        .chain(ports());
-    let known = defined
+        .chain(port_names(description));
+    let common: BTreeSet<&str> = user_defined
         .map(String::as_str)
         .chain(PLACEHOLDERS)
-        .chain(NODE_PLACEHOLDERS);
-    let known: BTreeSet<&str> = known
-        .chain(["shared", "prefix", "first_ip", "first_host"])
+        .chain(NODE_PLACEHOLDERS)
+        .chain(CLUSTER_PLACEHOLDERS)
         .collect();
 
     for Template { key, text } in description.templates() {
-        let mut known = Vec::from_iter(known.iter().copied());
-        known.extend(subject_placeholders(&key));
+        let mut available = Vec::from_iter(common.iter().copied());
+        available.extend(subject_placeholders(&key));
         if description.groups.is_some() && (key.starts_with("admin.") || key.starts_with("faults."))
         {
-            known.push("group");
+            available.push("group");
         }
-        template::check(&text, &known).map_err(|error| SystemError::at(key, error))?;
+        template::check(&text, &available).map_err(|error| SystemError::at(key, error))?;
     }
+    Ok(())
+}
 
-    let known_in_lists = ports()
+/// Checks the placeholders in the template of each list, and that its role or group exists.
+fn check_list_entries(description: &Description) -> Result<(), SystemError> {
+    let available: Vec<&str> = port_names(description)
+        .into_iter()
         .map(String::as_str)
         .chain(LIST_PLACEHOLDERS)
-        .chain(NODE_PLACEHOLDERS);
-    let known_in_lists = Vec::from_iter(known_in_lists);
+        .chain(NODE_PLACEHOLDERS)
+        .collect();
+
     // The names of roles and groups are the same for any number of nodes.
     let topology = description.topology(0);
     for (name, list) in &description.lists {
-        let checked = template::check(list.entry(), &known_in_lists);
+        let checked = template::check(list.entry(), &available);
         checked.map_err(|error| SystemError::at(format!("lists.{name}"), error))?;
         if let Some(role) = list.role() {
-            let known = crate::config::names::exact("role or group", role, topology.names());
-            known.map_err(|error| SystemError::at(format!("lists.{name}.role"), error))?;
+            let found = crate::config::names::exact("role or group", role, topology.names());
+            found.map_err(|error| SystemError::at(format!("lists.{name}.role"), error))?;
         }
     }
     Ok(())
