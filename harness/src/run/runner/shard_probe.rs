@@ -48,6 +48,24 @@ struct Progress {
 }
 
 impl Progress {
+    fn note_success(&mut self, shard: Option<&String>, time: Time) {
+        if self.served_at.is_none() {
+            self.served_at = Some(time);
+            // Until now the node served nothing, so its failures show nothing about any shard.
+            self.failing.clear();
+        }
+        self.pending.retain(|name| Some(name) != shard);
+    }
+
+    /// Moves the first failing key to the front of `queue`. Otherwise an old failure could still
+    /// count at the deadline, although the key would have been served long before.
+    fn retry_next(&self, queue: &mut VecDeque<u32>) {
+        let position = queue.iter().position(|key| self.failing.contains_key(key));
+        if let Some(key) = position.and_then(|position| queue.remove(position)) {
+            queue.push_front(key);
+        }
+    }
+
     /// Returns true if `shard` has yet to serve. A shard that is unknown may be any pending one.
     fn may_be_pending(&self, shard: Option<&String>) -> bool {
         shard.map_or(!self.pending.is_empty(), |shard| {
@@ -125,8 +143,8 @@ impl ShardProbe {
             // The responses may have revealed the key's shard.
             let shard = self.shards.home(&write);
             if outcome.ok().is_some() {
-                progress.served_at.get_or_insert(self.clock.now());
-                progress.pending.retain(|name| Some(name) != shard.as_ref());
+                progress.note_success(shard.as_ref(), self.clock.now());
+                progress.retry_next(&mut variants);
             } else {
                 progress.failing.insert(variant, shard);
                 variants.push_back(variant);
@@ -164,5 +182,30 @@ impl ShardProbe {
                 .all(|progress| progress.pending.contains(name))
         });
         names
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_failure_after_a_success_counts_and_is_retried_first() {
+        let [a, b] = ["a", "b"].map(str::to_owned);
+        let mut progress = Progress {
+            pending: [a.clone(), b.clone()].into(),
+            ..Progress::default()
+        };
+        progress.failing.insert(0, None);
+        progress.note_success(Some(&a), Time(1));
+        assert_eq!(progress.unserved().count(), 0);
+
+        progress.failing.insert(2, None);
+        progress.note_success(Some(&a), Time(2));
+        assert_eq!(Vec::from_iter(progress.unserved()), [&b]);
+
+        let mut queue = VecDeque::from([4, 0, 2]);
+        progress.retry_next(&mut queue);
+        assert_eq!(queue, [2, 4, 0]);
     }
 }

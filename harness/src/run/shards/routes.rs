@@ -52,6 +52,9 @@ struct Service {
     /// Whether the shard had fallen out of use when [`Routes::restart_search`] gave it another
     /// chance. The next write to the shard clears this.
     was_missed: bool,
+    /// Whether another shard has answered for one of its objects since its latest write. A move or
+    /// a merge then explains why that write failed, and why no other has followed.
+    has_handed_over: bool,
 }
 
 /// The home of each object, and the latest writes to each shard.
@@ -79,8 +82,7 @@ impl Routes {
     /// Records `completion`, and returns its shard if that is known.
     pub(super) fn note(&mut self, completion: &Completion<'_>) -> Option<String> {
         if let Some(shard) = completion.shard {
-            self.homes
-                .insert(Object::of(completion.request), shard.to_owned());
+            self.set_home(Object::of(completion.request), shard);
         }
         let shard = self.home(completion.request).map(str::to_owned);
         if !completion.is_write {
@@ -104,6 +106,7 @@ impl Routes {
                 let service = self.services.entry(shard.clone()).or_default();
                 service.unwritten_since = completion.ended;
                 service.was_missed = false;
+                service.has_handed_over = false;
                 if completion.is_ok {
                     service.served = service.served.max(completion.sent);
                 } else {
@@ -116,6 +119,16 @@ impl Routes {
             None => {}
         }
         shard
+    }
+
+    fn set_home(&mut self, object: Object, shard: &str) {
+        let former = self.homes.insert(object, shard.to_owned());
+        if let Some(former) = former
+            && former != shard
+            && let Some(service) = self.services.get_mut(&former)
+        {
+            service.has_handed_over = true;
+        }
     }
 
     /// Counts every shard as in use again, until the workers have had time to reach it.
@@ -156,20 +169,35 @@ impl Routes {
 
     /// Returns the shards in use that have acknowledged no write that was sent since `time`.
     pub(super) fn unserved_since(&self, time: Time) -> Vec<String> {
-        self.in_use_where(|service| service.served < time)
+        self.names_where(|name, service| self.is_in_use(name) && service.served < time)
     }
 
-    /// Returns the shards in use that are unserved since `time`, or whose latest write has failed.
+    /// Returns the shards that are unserved since `time`, or whose latest write has failed, however
+    /// long ago. Omits those that have handed their objects over.
     pub(super) fn unproven_since(&self, time: Time) -> Vec<String> {
-        self.in_use_where(|service| service.served < time.max(service.refused))
+        self.names_where(|name, service| {
+            let is_unserved = self.is_in_use(name) && service.served < time;
+            let has_failed_last = service.served < service.refused;
+            (is_unserved || has_failed_last) && !service.has_handed_over
+        })
     }
 
-    /// Returns the shards in use whose service meets `condition`.
-    fn in_use_where(&self, condition: impl Fn(&Service) -> bool) -> Vec<String> {
+    fn names_where(&self, condition: impl Fn(&str, &Service) -> bool) -> Vec<String> {
         self.services
             .iter()
-            .filter(|(name, service)| self.is_in_use(name) && condition(service))
+            .filter(|(name, service)| condition(name, service))
             .map(|(name, _)| name.clone())
             .collect()
+    }
+
+    /// Returns the keys of each shard, by their last known home.
+    pub(super) fn keys(&self) -> BTreeMap<String, Vec<u64>> {
+        let mut keys = BTreeMap::<String, Vec<u64>>::new();
+        for (object, shard) in &self.homes {
+            if let Object::Keyed(key) = object {
+                keys.entry(shard.clone()).or_default().push(key.0);
+            }
+        }
+        keys
     }
 }

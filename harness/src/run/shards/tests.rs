@@ -73,6 +73,17 @@ fn shard_that_fails_after_its_recovery_is_unproven() {
 }
 
 #[test]
+fn failed_write_is_forgotten_only_if_its_object_has_moved() {
+    let shards = two_shards();
+    write(&shards, 2, 1, Some("a"), false);
+    write(&shards, 60, 2, Some("b"), true);
+    assert_eq!(shards.unproven_since(Time(SECOND)), ["a"]);
+
+    write(&shards, 61, 1, Some("b"), true);
+    assert!(shards.unproven_since(Time(SECOND)).is_empty());
+}
+
+#[test]
 fn shard_that_has_lost_its_objects_owes_no_answer() {
     let shards = two_shards();
     assert!(!write(&shards, 1, 1, Some("b"), true));
