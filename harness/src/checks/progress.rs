@@ -8,7 +8,7 @@ use super::excuses::{Ground, crashes};
 use super::page_cache;
 use super::ruling::worst;
 use super::survey::Survey;
-use super::symptom::Symptom;
+use super::symptom::{Scope, Symptom};
 use crate::evidence::NodeDeath;
 use crate::finding::check::Check;
 use crate::finding::facts::{Crashes, NodeCrash, ProbeCutShort, Stall, StalledGroups, Stalls};
@@ -68,7 +68,8 @@ pub(super) fn stalls(survey: &Survey<'_>) -> Option<Finding> {
         node: silence.node,
         time: silence.since,
         duration_ms: silence.until.0.saturating_sub(silence.since.0) / 1_000_000,
-        is_of_writes: silence.is_of_writes,
+        is_of_writes: silence.scope != Scope::Requests,
+        group: silence.scope.group().map(str::to_owned),
     }));
     let facts = Stalls {
         count: stalls.len(),

@@ -5,7 +5,7 @@
 //! too, and a later kill can end that hang before the check would notice it.
 
 use super::disturbances::Disturbances;
-use super::symptom::{Silence, Symptom};
+use super::symptom::{Scope, Silence, Symptom};
 use crate::evidence::Evidence;
 use crate::time::clock::nanos;
 use ordeal_checker::history::Time;
@@ -13,23 +13,32 @@ use ordeal_nemesis::Node;
 use ordeal_workloads::internal::is_declined;
 use ordeal_workloads::pairing::Operation;
 use ordeal_workloads::{Kind, Request};
+use serde_json::Value;
 use std::collections::BTreeMap;
 
 /// The state of the search during one pass over a run's history.
 pub(super) struct StallObserver<'a> {
     evidence: &'a Evidence,
     disturbances: Disturbances,
-    /// The current run of unanswered requests of each node that has ever answered. A node has two
-    /// entries: one for all requests (`false`), and one for writes only (`true`).
-    current: BTreeMap<(Node, bool), Silence>,
-    /// The silences that have lasted for the bound, by their node, kind and start.
-    stalls: BTreeMap<(Node, bool, Time), Silence>,
+    /// The group that holds each key, if the target has groups.
+    homes: BTreeMap<u64, &'a str>,
+    /// The current run of unanswered requests of each node, in each scope in which it has ever
+    /// answered.
+    current: BTreeMap<(Node, Scope<'a>), Silence<'a>>,
+    /// The silences that have lasted for the bound, by their node, scope and start.
+    stalls: BTreeMap<(Node, Scope<'a>, Time), Silence<'a>>,
 }
 
 impl<'a> StallObserver<'a> {
     pub(super) fn new(evidence: &'a Evidence) -> Self {
+        let mut homes = BTreeMap::new();
+        for (group, keys) in &evidence.record.keys_of_groups {
+            homes.extend(keys.iter().map(|key| (*key, group.as_str())));
+        }
+
         StallObserver {
             evidence,
+            homes,
             disturbances: Disturbances::of(evidence),
             current: BTreeMap::new(),
             stalls: BTreeMap::new(),
@@ -58,13 +67,19 @@ impl<'a> StallObserver<'a> {
             return;
         }
 
-        // Every request affects the node's silence for all requests. A write also affects its
-        // silence for writes.
-        let concerned: &[bool] = if is_write { &[false, true] } else { &[false] };
-        for &is_of_writes in concerned {
+        // Answered reads must not hide unanswered writes, nor a healthy group a dead one.
+        let mut scopes = vec![Scope::Requests];
+        if is_write {
+            let key = invocation.key.as_ref().and_then(Value::as_u64);
+            let group = key.and_then(|key| self.homes.get(&key).copied());
+            scopes.push(Scope::Writes);
+            scopes.extend(group.map(Scope::WritesTo));
+        }
+
+        for scope in scopes {
             let request = Silence {
                 node,
-                is_of_writes,
+                scope,
                 since: invocation.time,
                 until: completion.time,
             };
@@ -77,17 +92,17 @@ impl<'a> StallObserver<'a> {
     }
 
     /// Restarts the node's silence, with a length of zero, at the end of an `answered` request.
-    fn end_silence(&mut self, answered: Silence) {
+    fn end_silence(&mut self, answered: Silence<'a>) {
         let since = answered.until;
-        let key = (answered.node, answered.is_of_writes);
+        let key = (answered.node, answered.scope);
         self.current.insert(key, Silence { since, ..answered });
     }
 
     /// Adds an `unanswered` request to the node's silence, and records a stall if the silence has
     /// become too long.
-    fn extend_silence(&mut self, unanswered: Silence) {
+    fn extend_silence(&mut self, unanswered: Silence<'a>) {
         let Evidence { plan, record, .. } = self.evidence;
-        let key = (unanswered.node, unanswered.is_of_writes);
+        let key = (unanswered.node, unanswered.scope);
         let Some(silence) = self.current.get_mut(&key) else {
             return;
         };
@@ -122,15 +137,15 @@ impl<'a> StallObserver<'a> {
 
     /// Returns the stalls in the order of time. If the run `has_missed_recovery`, the stalls that
     /// lasted beyond the last heal are omitted, because they are that same failure.
-    pub(super) fn finish(self, has_missed_recovery: bool) -> Vec<Symptom<'static>> {
+    pub(super) fn finish(self, has_missed_recovery: bool) -> Vec<Symptom<'a>> {
         let last_heal = self.evidence.record.phases.last_heal;
         let mut stalls = Vec::from_iter(self.stalls.values().copied());
         stalls.retain(|stall| !(has_missed_recovery && stall.until > last_heal));
 
-        // A stall of all requests implies a stall of writes, so only the former is reported.
-        let is_part_of = |part: &Silence, whole: &Silence| {
+        // A stall implies those of the narrower scopes, so only the widest is reported.
+        let is_part_of = |part: &Silence<'a>, whole: &Silence<'a>| {
             let overlaps = part.since <= whole.until && whole.since <= part.until;
-            part.is_of_writes && !whole.is_of_writes && part.node == whole.node && overlaps
+            whole.scope.is_wider_than(part.scope) && part.node == whole.node && overlaps
         };
         stalls.retain(|part| !self.stalls.values().any(|whole| is_part_of(part, whole)));
 

@@ -31,7 +31,7 @@ pub(crate) enum Symptom<'a> {
     /// serve their keys.
     StalledGroups { since: Time },
     /// A node did not answer for the recovery bound, although no fault was active.
-    Stall(Silence),
+    Stall(Silence<'a>),
     /// The cluster recovered only after the harness had restarted the nodes whose clock the heal of
     /// a clock fault had stepped back.
     StallUntilRestart { since: Time, until: Time },
@@ -59,12 +59,35 @@ pub(crate) enum Symptom<'a> {
 
 /// A period in which a node received requests continually, and answered none.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Silence {
+pub(crate) struct Silence<'a> {
     pub(crate) node: Node,
-    /// Whether only writes are considered, so that the node may have answered reads.
-    pub(crate) is_of_writes: bool,
+    /// The requests that are considered. The node may have answered others.
+    pub(crate) scope: Scope<'a>,
     pub(crate) since: Time,
     pub(crate) until: Time,
+}
+
+/// A subset of a node's requests. Each variant includes the following ones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Scope<'a> {
+    Requests,
+    Writes,
+    /// The writes to the keys of the group with this name.
+    WritesTo(&'a str),
+}
+
+impl<'a> Scope<'a> {
+    pub(super) fn group(self) -> Option<&'a str> {
+        match self {
+            Scope::WritesTo(group) => Some(group),
+            Scope::Requests | Scope::Writes => None,
+        }
+    }
+
+    /// Returns true if this scope includes all of `other`, and more.
+    pub(super) fn is_wider_than(self, other: Self) -> bool {
+        self.group().is_none() && self < other
+    }
 }
 
 impl Symptom<'_> {

@@ -21,6 +21,7 @@ use ordeal_nemesis::internal::{CrashPoint, Denial, FaultReport, Halt};
 use ordeal_nemesis::process::UnexpectedExit;
 use ordeal_workloads::WorkloadName;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
@@ -52,9 +53,12 @@ pub(crate) struct RunRecord {
     /// The groups that did not work at the end of the recovery probe.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) stalled_groups: Vec<StalledGroup>,
-    /// The shards in use that have answered no write since the last heal, and got no probe.
+    /// The shards that got no probe, and whose recovery the workers' writes have not shown.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) unproven_groups: Vec<String>,
+    /// The keys that each shard held last, as far as the clients' responses named it.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) keys_of_groups: BTreeMap<String, Vec<u64>>,
     /// The number of state digests that were compared with another node's.
     #[serde(default)]
     pub(crate) digests_compared: u64,

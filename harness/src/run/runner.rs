@@ -307,6 +307,7 @@ impl<'a> Runner<'a> {
         // The checks need to know whether the history names the node that answered each successful
         // operation, which may differ from the node to which it was sent.
         self.record.responders_known = Some(self.workers.context().knows_responders());
+        self.record.keys_of_groups = self.run.cluster.shards.keys();
 
         // The audit checks what the nodes report about their replication protocol. It runs in the
         // background, and must outlast the nodes to see their last reports.

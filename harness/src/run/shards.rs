@@ -174,10 +174,15 @@ impl Shards {
         self.0.lock().routes.unserved_since(time)
     }
 
-    /// Returns the shards in use that are unserved since `time`, or whose latest write has failed.
-    /// A shard can answer a write after a heal, and then fail for good.
+    /// Returns the shards that are unserved since `time`, or whose latest write has failed. A shard
+    /// can answer a write after a heal, and then fail for good.
     pub(super) fn unproven_since(&self, time: Time) -> Vec<String> {
         self.0.lock().routes.unproven_since(time)
+    }
+
+    /// Returns the keys of each shard, as the latest responses showed them.
+    pub(super) fn keys(&self) -> BTreeMap<String, Vec<u64>> {
+        self.0.lock().routes.keys()
     }
 
     /// Returns the number of operations that `node` has served for the shard in focus, if there is

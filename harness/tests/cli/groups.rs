@@ -50,6 +50,7 @@ fn episode_fails_over_its_group_and_interrupts_its_move() {
     assert_eq!(coverage["failovers"]["b"], 1, "{coverage}");
     assert_eq!(coverage["interrupted_moves"], 1, "{coverage}");
     assert_eq!(results.read("shared/moved"), "b\n");
+    assert_contains(&results.read("course.json"), &["keys_of_groups"]);
     assert_contains(&results.read("report.html"), &["group a", "leads b"]);
 }
 

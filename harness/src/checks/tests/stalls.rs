@@ -40,6 +40,37 @@ fn answered_reads_do_not_hide_unanswered_writes() {
 }
 
 #[test]
+fn healthy_group_does_not_hide_a_stalled_one() {
+    for (keys, stalled) in [
+        (json!({ "a": [2], "c": [1] }), json!(["c"])),
+        (json!({ "a": [1, 2] }), json!([])),
+    ] {
+        let mut run = Run::clean();
+        run.record().keys_of_groups = parse(keys);
+        silence(&mut run, "", 7500..9000);
+
+        // n2 keeps serving writes to key 2.
+        let first_added = run.events.len();
+        for ms in (7410..9200).step_by(150) {
+            run.perform(ms, "write", ms, None);
+        }
+        for event in &mut run.events[first_added..] {
+            event.key = Some(json!(2));
+            event.node = Some("n2".to_owned());
+        }
+        run.events.sort_by_key(|event| event.time);
+        for (index, event) in (0..).zip(&mut run.events) {
+            event.index = index;
+        }
+
+        let findings = run.verdict().progress.findings;
+        let stalls = findings.iter().flat_map(|finding| &finding.anomalies);
+        let groups = Vec::from_iter(stalls.map(|stall| &stall.details["group"]));
+        assert_eq!(json!(groups), stalled);
+    }
+}
+
+#[test]
 fn custom_workload_may_refuse_writes_but_not_reads() {
     for (f, has_stalled) in [("write", false), ("", true)] {
         let mut run = Run::clean();

@@ -240,6 +240,9 @@ pub(crate) struct Stall {
     pub(crate) duration_ms: u64,
     /// Whether only writes stalled, so that the node may still have answered reads.
     pub(crate) is_of_writes: bool,
+    /// The group to whose keys the stall was limited, if it was.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) group: Option<String>,
 }
 
 /// The result of the `groups` check, which exists only if it fails.

@@ -210,10 +210,10 @@ impl Display for Stalls {
 
 impl Display for Stall {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let request = if self.is_of_writes {
-            "write"
-        } else {
-            "request"
+        let request = match &self.group {
+            Some(group) => format!("write of group {group}"),
+            None if self.is_of_writes => "write".to_owned(),
+            None => "request".to_owned(),
         };
         let (length, time) = (duration(self.duration_ms), timestamp(self.time));
         write!(
