@@ -171,8 +171,8 @@ impl Display for ShardCoverage {
             let names = self.unproven.join(", ");
             write!(
                 f,
-                "no write to {names} succeeded after the last heal, and no probe got there \
-                 (hash the keys, or raise --recovery-bound); "
+                "the latest writes to {names} failed or predate the last heal, and no probe got \
+                 there (hash the keys, or raise --recovery-bound); "
             )?;
         }
 
