@@ -13,6 +13,8 @@ from ..results import Block, Measurement, Results
 from .seeds import SEEDS, installed, runs
 
 LABELS = "The causes are model-labelled."
+# The false alarms on third-party systems are counted on seeds that development has not used.
+FIRST_FRESH_SEED, FRESH_SEEDS = 101, 5
 
 
 @dataclass(frozen=True)
@@ -25,15 +27,19 @@ class System:
     # The estimated cost of a default run.
     cost: Cost
 
-    def jobs(self, seeds: int = SEEDS) -> list[Job]:
+    def jobs(self, seeds: int = SEEDS, first_seed: int = 1) -> list[Job]:
         return runs(
             f"default/{self.name}",
             f"run {self.flags}",
             self.cost,
             seeds=seeds,
+            first_seed=first_seed,
             uses=self.uses,
             violations=Violations.ATTRIBUTED,
         )
+
+    def fresh_jobs(self, seeds: int = FRESH_SEEDS) -> list[Job]:
+        return self.jobs(seeds, FIRST_FRESH_SEED)
 
 
 def third_party(target: str, title: str, cpu: int, version: str = "", option: str = "") -> System:
@@ -50,7 +56,7 @@ THIRD_PARTY = (
     third_party("galera", "MariaDB Galera", 270),
     third_party("mongodb", "MongoDB", 170, "mongodb-8.3"),
     third_party("mongodb-sharded", "sharded MongoDB", 260, "mongodb-8.3"),
-    third_party("nats", "NATS", 200, "nats-2.15", "sync=always"),
+    third_party("nats", "NATS", 200, "nats-unstable", "sync=always"),
     third_party("patroni", "Patroni", 300),
     POSTGRES,
     third_party("rabbitmq", "RabbitMQ", 330, "rabbitmq-4.2"),
@@ -72,7 +78,8 @@ def other_seeds(
 ) -> str:
     """Lists the seeds that were not valid, by their cause."""
     seeds = defaultdict(list)
-    for seed, job in enumerate(jobs, 1):
+    for job in jobs:
+        seed = int(job.name.rpartition("/")[2])
         for cause in results.causes(job):
             seeds[causes[cause].link(prefix)].append(seed)
         if results[job].outcome.exit == UNDECIDED:
@@ -82,7 +89,8 @@ def other_seeds(
 
 
 def built_in(causes: Mapping[str, Cause]) -> Measurement:
-    series = {system.title: system.jobs() for system in (BUNDLED, *THIRD_PARTY)}
+    series = {BUNDLED.title: BUNDLED.jobs()}
+    series |= {system.title: system.fresh_jobs() for system in THIRD_PARTY}
     jobs = [job for it in series.values() for job in it]
 
     def blocks(results: Results) -> list[Block]:
@@ -103,7 +111,7 @@ def built_in(causes: Mapping[str, Cause]) -> Measurement:
 
 def false_alarms(causes: Mapping[str, Cause]) -> Measurement:
     bundled = BUNDLED.jobs(50)
-    others = [job for system in THIRD_PARTY for job in system.jobs()]
+    others = [job for system in THIRD_PARTY for job in system.fresh_jobs()]
     jobs = [*bundled, *others]
 
     def count(results: Results, group: Sequence[Job], cause: str) -> int:

@@ -28,13 +28,15 @@ DEFECTS = (
     "forward_retried",
     "dedup_in_leader_memory",
 )
-# The systems in which default runs are expected to find nothing, and their numbers of seeds.
-CONTROLS = {"raft": 4, "etcd": 2, "consul": 1, "mongodb": 1, "postgres": 1, "valkey": 1}
+# Default runs are expected to find nothing in these systems. These are their numbers of seeds.
+BUNDLED_CONTROLS = 4
+CONTROLS = {"etcd": 2, "consul": 1, "mongodb": 1, "postgres": 1, "valkey": 1}
 
 
 def controls() -> list[Job]:
-    systems = {system.name: system for system in (BUNDLED, *THIRD_PARTY)}
-    jobs = [job for name, seeds in CONTROLS.items() for job in systems[name].jobs(seeds)]
+    systems = {system.name: system for system in THIRD_PARTY}
+    jobs = BUNDLED.jobs(BUNDLED_CONTROLS)
+    jobs += [job for name, seeds in CONTROLS.items() for job in systems[name].fresh_jobs(seeds)]
     return [replace(job, violations=Violations.KEPT) for job in jobs]
 
 

@@ -23,6 +23,7 @@ def runs(
     cost: Cost,
     *,
     seeds: int = SEEDS,
+    first_seed: int = 1,
     expect: str = "",
     uses: tuple[str, ...] = (),
     violations: Violations = Violations.EXPECTED,
@@ -35,7 +36,7 @@ def runs(
             uses,
             violations,
         )
-        for seed in range(1, seeds + 1)
+        for seed in range(first_seed, first_seed + seeds)
     ]
 
 

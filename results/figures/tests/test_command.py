@@ -267,7 +267,7 @@ class Command(Repository):
     def test_nothing_starts_without_time_faults_or_the_system(self) -> None:
         self.assertEqual(self.call("libraries --time 10m"), (2, []))
         self.assertEqual(self.call("defaults --only default/consul/*"), (2, []))
-        self.assertRegex(self.output, "skipping 10 jobs: .*consul-1.7 is not installed")
+        self.assertRegex(self.output, "skipping 5 jobs: .*consul-1.7 is not installed")
         (self.mock / "doctor").write_text("power-loss NO\nclock      yes\n")
         self.assertEqual(self.call("libraries"), (64, []))
 

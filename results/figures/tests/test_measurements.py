@@ -70,7 +70,7 @@ class Measurements(Repository):
         entries = list(old.finished.values())
         repeated = [replace(it, commit="f1") for it in entries if "/etcd/" in it.job]
         begun = Results("f1", entries + repeated[:1], {}, kept=[COMMIT])
-        self.assertEqual(len(remaining([measurement], begun)), 9)
+        self.assertEqual(len(remaining([measurement], begun)), 4)
         complete = Results("f1", entries + repeated, {}, kept=[COMMIT])
         report.write(self.root, measurement.blocks(complete))
         self.assert_says(TRACK_RECORD, f"at commit {COMMIT}", "`default/etcd` ran at f1 instead")
@@ -125,22 +125,22 @@ class Measurements(Repository):
         self.assert_says(FINDINGS, "0 of 5 seeds on S 1.2.3, and 5 undecided")
 
     def test_default_runs_are_shared_and_listed_by_cause(self) -> None:
-        exits = {"default/consul/1": 1, "default/consul/3": 3, "default/consul/4": 2}
+        exits = {"default/consul/101": 1, "default/consul/103": 3, "default/consul/104": 2}
 
         def outcome(job: Job) -> Outcome:
             return replace(VALID, exit=exits.get(job.name, 0))
 
         _, results = self.measure("defaults false-alarms", outcome, "consul-node-id")
-        self.assertEqual(len(results.finished), 180)
+        self.assertEqual(len(results.finished), 115)
         self.assert_says(
             BENCHMARK,
-            "| Consul 1.2.3 | 7 of 10 | 900 s | seeds 1 and 3: [a power loss leaves an empty node "
-            "id](../findings/2026-12-27-consul-node-id/README.md); seed 4: undecided |",
+            "| Consul 1.2.3 | 2 of 5 | 900 s | seeds 101 and 103: [a power loss leaves an empty "
+            "node id](../findings/2026-12-27-consul-node-id/README.md); seed 104: undecided |",
         )
-        self.assert_says(README, "<!-- false-alarms -->0 of 130<")
-        self.assert_says(TRACK_RECORD, "| 50 | 0 | 0 | 0 | 0 |", "| 130 | 0 | 0 | 2 | 1 |")
+        self.assert_says(README, "<!-- false-alarms -->0 of 65<")
+        self.assert_says(TRACK_RECORD, "| 50 | 0 | 0 | 0 | 0 |", "| 65 | 0 | 0 | 2 | 1 |")
         self.measure("false-alarms", outcome, "false-alarm")
-        self.assert_says(README, "<!-- false-alarms -->2 of 130<")
+        self.assert_says(README, "<!-- false-alarms -->2 of 65<")
 
     def test_false_passes_list_each_unreported_sabotage(self) -> None:
         special = {
