@@ -128,9 +128,9 @@ fn isolate_in_turn(
         let installed = install_partition(announced, network, &grudge);
 
         // The previous leader is reconnected even if the new partition failed.
-        partitions.remove_current()?;
+        let next = installed.as_ref().ok().map(|(_, id)| (*id, grudge));
+        partitions.replace_current(next)?;
         let (announced, partition) = installed?;
-        partitions.current = Some((partition, grudge));
 
         // The rounds are reported as one fault, which has been active since the first of them.
         let start_ns = *first_round_ns.get_or_insert_with(|| context.now_ns());
@@ -184,6 +184,20 @@ impl<'a> Partitions<'a> {
             dropped: Dropped::default(),
             healed: true,
         }
+    }
+
+    /// Removes the current partition, and makes `next` the current one. If the removal fails, the
+    /// chase ends, so `next` is removed too.
+    fn replace_current(&mut self, next: Option<(PartitionId, Grudge)>) -> Result<(), Abort> {
+        let removal = self.remove_current();
+        self.current = next;
+
+        removal.map_err(|mut abort| {
+            if let Err(later) = self.remove_current() {
+                abort.healed &= later.healed;
+            }
+            abort
+        })
     }
 
     /// Removes the current partition, if there is one, and adds its counts to the total.

@@ -3,12 +3,14 @@
 
 use std::collections::BTreeSet;
 
+use ordeal_nemesis::internal::{EventTraps, Occurrence, ScheduledFault};
+use ordeal_nemesis::network::PartitionId;
 use ordeal_nemesis::{Fault, FaultClass};
 
 use super::admin::{Behavior, FakeAdmin};
 use super::clock::FakeClocks;
 use super::disks::{FakeDisks, IDLE_DISK};
-use super::fakes::{LATE_KILL, RIVAL_START, SLOW_RENEWAL};
+use super::fakes::{FIRST_HEAL, LATE_KILL, RIVAL_START, SLOW_RENEWAL};
 use super::*;
 
 /// Returns the message for a kill of n1 that timed out.
@@ -214,4 +216,34 @@ fn timed_out_kill_is_reported_as_unhealed() {
         lines.push(format!("{fault} => {message}"));
     }
     insta::assert_snapshot!(lines.join("\n"));
+}
+
+#[test]
+fn chase_that_cannot_reconnect_a_leader_reconnects_its_successor() {
+    let mut fixture = Fixture {
+        leader_timeout: Some(TIMEOUT),
+        ..Fixture::failing(FIRST_HEAL)
+    };
+    fixture.observer.events = Some(EventTraps::default());
+    let chase = ScheduledFault {
+        id: 1,
+        at_ms: 0,
+        for_ms: 40,
+        fault: "chase 2".parse().unwrap(),
+    };
+
+    let report = std::thread::scope(|scope| {
+        scope.spawn(|| {
+            eventually("the leader is cut", || !fixture.network.cuts().is_empty());
+            let events = fixture.observer.events().unwrap();
+            events.publish(Node(1), &Occurrence::NewLeader);
+        });
+        fixture.with_injector(NODES, &fixture.backends(), &[], |injector, _| {
+            injector.drive(|driver| driver.inject(&chase, &fixture.stop))
+        })
+    });
+
+    assert!(!report.healed, "{report:?}");
+    assert_eq!(fixture.network.next.load(Relaxed), 2);
+    assert_eq!(fixture.network.cuts(), [PartitionId(0)]);
 }

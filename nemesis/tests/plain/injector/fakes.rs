@@ -15,6 +15,7 @@ use ordeal_nemesis::{
     Edge, Grudge, Node, Shaping,
     backend::Observer,
     fault::PacketEffect,
+    internal::EventTraps,
     network::{Namespace, Network, NetworkError, PacketFaultId, PacketSeed, PartitionId},
     process::{Lifecycle, ProcessError, State, UnexpectedExit},
     proof::{Dropped, Killed, PacketCounts, Paused, Shaped, Slowed, Starved, Stopped},
@@ -33,6 +34,9 @@ pub(crate) const LATE_KILL: &str = "a late kill";
 
 /// A pseudo-call that makes a start fail, because another heal has just started the node.
 pub(crate) const RIVAL_START: &str = "a rival start";
+
+/// A pseudo-call that makes only the first partition fail to heal.
+pub(crate) const FIRST_HEAL: &str = "the first heal";
 
 /// A fake network. By default, a partition immediately drops one packet on each edge.
 #[derive(Default)]
@@ -134,6 +138,9 @@ impl Network for FakeNetwork {
 
     fn heal(&self, cut: PartitionId) -> Result<Dropped, NetworkError> {
         self.call("heal")?;
+        if cut == PartitionId(0) {
+            self.call(FIRST_HEAL)?;
+        }
         let healed = self.installed.lock().unwrap().remove(&cut).unwrap();
         Ok(self.dropped_by(&healed))
     }
@@ -387,6 +394,8 @@ pub(crate) struct FakeObserver {
     pub(crate) serving: AtomicBool,
     /// Whether a memory fault is planned. No other fault asks about a node's first process.
     pub(crate) has_memory_fault: AtomicBool,
+    /// The registry for faults that wait for a status change, if a test reports those.
+    pub(crate) events: Option<EventTraps>,
 }
 
 impl Default for FakeObserver {
@@ -395,11 +404,16 @@ impl Default for FakeObserver {
             leader: Mutex::new(Some(Node(2))),
             serving: AtomicBool::new(true),
             has_memory_fault: AtomicBool::new(false),
+            events: None,
         }
     }
 }
 
 impl Observer for FakeObserver {
+    fn events(&self) -> Option<&EventTraps> {
+        self.events.as_ref()
+    }
+
     fn leader(&self) -> Option<Node> {
         *self.leader.lock().unwrap()
     }
