@@ -62,7 +62,7 @@ The name of a target, workload, nemesis or defect may be shortened to any unique
 
 Exit codes:
   0    valid: no violations found, or only known findings
-  1    violation of consistency or durability, or of an invariant in the nodes' trace
+  1    violation of consistency, durability, an invariant or an assertion
   2    undecided
   3    violation of progress
   64   invalid usage or plan

@@ -16,7 +16,7 @@ pub(crate) struct RerunArgs {
     /// not known]
     #[arg(long, value_name = "KIND")]
     pub(crate) finding: Option<String>,
-    /// Stop after this time [default: no limit; 1h with --confirm or --bisect]
+    /// Stop after this time [default: no limit; 1h for `replay --confirm` and `replay --bisect`]
     #[arg(long, value_name = "DURATION")]
     pub(crate) budget: Option<Span>,
     /// Number of concurrent runs [default: adapts to the machine's load]

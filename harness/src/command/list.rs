@@ -8,6 +8,7 @@ use crate::verdict::Exit;
 use ordeal_checker::check::ModelName;
 use ordeal_checker::format::Format;
 use ordeal_nemesis::planner::Nemesis;
+use ordeal_nemesis::planner::internal::built_in_summaries;
 use ordeal_workloads::WorkloadName;
 use std::fmt::Display;
 
@@ -51,11 +52,7 @@ fn all(targets: &Targets) -> String {
     out += &section("workloads supported by each target", served);
 
     let nemeses = Nemesis::ALL.map(|nemesis| (nemesis.name(), nemesis.description()));
-    let sweep = "kill or cut power at each kind of disk operation, on one node and on all";
-    out += &section(
-        "nemeses",
-        nemeses.into_iter().chain([("crash-points", sweep)]),
-    );
+    out += &section("nemeses", nemeses.into_iter().chain(built_in_summaries()));
     let themes = plan::built_in_themes()
         .into_iter()
         .map(|theme| (theme.name, theme.summary));

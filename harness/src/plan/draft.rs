@@ -157,8 +157,8 @@ pub(crate) struct Draft {
     #[arg(long = "defect", value_name = "NAME")]
     pub(crate) defects: Option<Vec<String>>,
     /// When a directory entry survives a power loss: after any fsync (journalled), or only after an
-    /// fsync of that directory (strict) [default: journalled; strict for the bundled node with
-    /// random faults]
+    /// fsync of that directory (strict) [default: journalled; strict with random faults, for
+    /// the bundled node and for a target with detects_corruption]
     #[arg(long, value_parser = one_of::<Directories>(&["journalled", "strict"]))]
     pub(crate) directories: Option<Directories>,
     /// TCP retransmission backoff. bounded limits it to 1s if the kernel allows, or to at most 4s

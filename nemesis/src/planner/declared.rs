@@ -45,24 +45,47 @@ const FILE_DAMAGE: &str = "file-damage";
 /// The fault-free time after each declared fault.
 const REST_MS: u64 = 500;
 
-/// Returns the faults of a nemesis for a seed, or none if the cluster does not support it.
-type Steps = fn(&ClusterModel, u64) -> Vec<Burst>;
+/// A nemesis that this file defines. Unlike a custom fault, it has the same name for every target.
+struct BuiltInNemesis {
+    /// The name in `--nemesis`.
+    name: &'static str,
+    summary: &'static str,
+    /// Returns the faults for a seed, or none if the cluster does not support the nemesis.
+    steps: fn(&ClusterModel, u64) -> Vec<Burst>,
+}
 
-/// The nemeses that this file defines, by their names in `--nemesis`. Unlike those of custom
-/// faults, these names are the same for every target.
-const BUILT_IN_NEMESES: [(&str, Steps); 3] = [
-    ("upgrade", upgrades),
-    (CRASH_POINTS, crash_points),
-    (FILE_DAMAGE, file_damage),
+const BUILT_IN_NEMESES: [BuiltInNemesis; 3] = [
+    BuiltInNemesis {
+        name: "upgrade",
+        summary: "a rolling upgrade, if the target has an `upgrade` command",
+        steps: upgrades,
+    },
+    BuiltInNemesis {
+        name: CRASH_POINTS,
+        summary: "kill or cut power at each kind of disk operation, on one node and on all",
+        steps: crash_points,
+    },
+    BuiltInNemesis {
+        name: FILE_DAMAGE,
+        summary: "flip a bit in one file after another, or truncate it, on a minority of the nodes",
+        steps: file_damage,
+    },
 ];
+
+/// Returns the name and a one-line description of each nemesis that this file defines.
+pub fn built_in_summaries() -> impl Iterator<Item = (&'static str, &'static str)> {
+    BUILT_IN_NEMESES
+        .iter()
+        .map(|nemesis| (nemesis.name, nemesis.summary))
+}
 
 /// Returns the names of the custom faults and built-in nemeses that `model` supports.
 pub fn declared_names(model: &ClusterModel) -> Vec<&str> {
     let built_in = BUILT_IN_NEMESES
         .iter()
-        .filter(|(_, steps)| !steps(model, 0).is_empty());
+        .filter(|nemesis| !(nemesis.steps)(model, 0).is_empty());
     let custom = model.custom.keys().map(String::as_str);
-    custom.chain(built_in.map(|(name, _)| *name)).collect()
+    custom.chain(built_in.map(|nemesis| nemesis.name)).collect()
 }
 
 /// Returns true if the nemesis `name` is a sweep, which tests many cases in quick succession. It
@@ -105,12 +128,10 @@ pub fn named_bursts(
     for turn in 0.. {
         let count_before = bursts.len();
         for name in names {
-            let built_in = BUILT_IN_NEMESES.iter().find(|(known, _)| *known == name);
-            let next = match built_in {
-                Some((_, steps)) if is_sweep(name) => {
-                    steps(model, seed).into_iter().cycle().nth(turn)
-                }
-                Some((_, steps)) => steps(model, seed).into_iter().nth(turn),
+            let built_in = BUILT_IN_NEMESES.iter().find(|nemesis| nemesis.name == name);
+            let next = match built_in.map(|nemesis| (nemesis.steps)(model, seed)) {
+                Some(steps) if is_sweep(name) => steps.into_iter().cycle().nth(turn),
+                Some(steps) => steps.into_iter().nth(turn),
                 None => custom(model, name, rng.random_range(duration_ms.clone())),
             };
 

@@ -2,7 +2,9 @@
 
 use super::Nemesis;
 pub use super::{
-    declared::{CRASH_POINTS, declared_bursts, declared_names, is_sweep, named_bursts},
+    declared::{
+        CRASH_POINTS, built_in_summaries, declared_bursts, declared_names, is_sweep, named_bursts,
+    },
     groups::{Burst, in_turn, sequence, within},
     pace::Spacing,
     random::generate,
