@@ -427,6 +427,19 @@ mod tests {
     }
 
     #[test]
+    fn body_of_a_failure_repeats_its_message() {
+        let xml = render(junit);
+        let failures = Vec::from_iter(xml.split("<failure ").skip(1));
+        assert_eq!(failures.len(), 3);
+
+        for failure in failures {
+            let (_, rest) = failure.split_once("message=\"").unwrap();
+            let (message, body) = rest.split_once("\">").unwrap();
+            assert!(!message.is_empty() && body.starts_with(message), "{xml}");
+        }
+    }
+
+    #[test]
     fn untrusted_text_is_inert_in_markdown() {
         let hostile = "`>) ![a](https://b.invalid) www.c.invalid **d** $e$ <f>\u{1b}[H\n# g";
         let (mut cases, mut outcomes) = sample();
