@@ -29,6 +29,9 @@ pub(crate) const COMMANDS_LOCK: &str = "commands.lock";
 
 /// The exit code with which a command reports that it cannot run at the moment (`EX_TEMPFAIL`).
 const NOT_NOW: i32 = 75;
+/// The start of the reason with which, by the client protocol, a client rejects an operation that
+/// it lacks.
+const UNSUPPORTED: &str = "unsupported operation";
 /// The number of trailing bytes of each output stream that are kept.
 const OUTPUT_BYTES_MAX: u64 = 16 << 10;
 /// The number of characters of a command's last line that messages quote.
@@ -176,7 +179,7 @@ impl TaskRun<'_> {
             Some(Outcome::Ok(Value::String(text))) => Ok(last_line(&text).unwrap_or_default()),
             Some(Outcome::Ok(_)) => Ok(String::new()),
             // The client lacks the operation, so the declaration is wrong and a retry cannot help.
-            Some(Outcome::Fail(reason)) if reason.0.starts_with("unsupported operation") => Err(
+            Some(Outcome::Fail(reason)) if reason.0.starts_with(UNSUPPORTED) => Err(
                 TaskError::Broken(format!("the client answered `{f}` with: {}", reason.0)),
             ),
             Some(Outcome::Fail(reason)) => Err(TaskError::Refused(reason.0)),
