@@ -51,11 +51,10 @@ Query = {{rabbit_fifo, query_messages_total, []}},
 Count
 """
 
-# `delete_member` destroys the replica once the removal is appended, although a new leader may still
-# undo that. So the removal is committed first, which a later command proves. The node completes
-# this even after the request has timed out. Given the queue's name instead of its earlier record,
-# `delete_member` would keep the replica if the leader has updated that record meanwhile.
-REMOVE = f"""
+# The definitions for a change of the member `Node`. `Settle` commits a command, which also commits
+# or undoes every earlier change, and returns the leader. A running change is registered under the
+# name `Change`, because its node completes it even after the request has timed out.
+MEMBERSHIP = f"""
 Member = fun(Name) -> {{'%2F_{QUEUE}', Name}} end,
 Members = lists:map(Member, maps:get(nodes, amqqueue:get_type_state(Queue))),
 Others = lists:delete(Member(Node), Members),
@@ -66,14 +65,43 @@ Settle = fun Retry(Attempts) ->
     _ -> timer:sleep(100), Retry(Attempts - 1)
   end
 end,
+IsMember = fun(Attempts) ->
+  {{ok, Committed, _}} = ra:members(Settle(Attempts)),
+  lists:member(Member(Node), Committed)
+end,
+Change = list_to_atom("change of " ++ atom_to_list(Node)),
+catch register(Change, self())
+"""
+
+# `delete_member` destroys the replica once the removal is appended, although a new leader may still
+# undo that. So the removal is committed first. Given the queue's name instead of its earlier
+# record, `delete_member` would keep the replica if the leader has updated that record meanwhile.
+REMOVE = f"""{MEMBERSHIP},
 case ra:remove_member(Member(node()), Member(Node)) of
   {{error, Reason}} when Reason /= not_member -> throw(Reason);
   _ -> ok
 end,
-{{ok, Committed, _}} = ra:members(Settle({REMOVAL_ATTEMPTS})),
-case lists:member(Member(Node), Committed) of
+case IsMember({REMOVAL_ATTEMPTS}) of
   true -> undone;
   false -> rabbit_quorum_queue:delete_member(Queue, Node)
+end
+"""
+
+# A change that a kill interrupts can leave a replica that is no member, or a record that still
+# lists it. `add_member` then fails, or succeeds without effect, until those are deleted. That is
+# safe once every broker confirms that no other change of this member is running.
+ADD = f"""{MEMBERSHIP},
+Add = fun() -> rabbit_quorum_queue:add_member(<<"/">>, <<"{QUEUE}">>, Node, voter, 10000) end,
+IsOnlyChange = fun() ->
+  Replies = erpc:multicall(rabbit_nodes:list_members(), erlang, whereis, [Change], 1000),
+  lists:usort(Replies) -- [{{ok, undefined}}, {{ok, self()}}] == []
+end,
+Result = Add(),
+HasRemains = lists:member(Member(Node), Members)
+  orelse string:find(io_lib:format("~0p", [Result]), "already_started") /= nomatch,
+case HasRemains andalso IsOnlyChange() andalso not IsMember(3) of
+  true -> rabbit_quorum_queue:delete_member(Queue, Node), Add();
+  false -> Result
 end
 """
 
@@ -217,8 +245,7 @@ class Broker(Client):
         self.order(request, "rabbit_quorum_queue:transfer_leadership(Queue, Node)", "{migrated,")
 
     def add_member(self, request: Request) -> None:
-        call = f'rabbit_quorum_queue:add_member(<<"/">>, <<"{QUEUE}">>, Node, voter, 10000)'
-        self.order(request, call, "ok")
+        self.order(request, ADD, "ok")
 
     def remove_member(self, request: Request) -> None:
         self.order(request, REMOVE, "ok")

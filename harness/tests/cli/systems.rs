@@ -4,7 +4,8 @@
 use crate::checked_target::assert_client_passes;
 use crate::script::assert_exit;
 use crate::{
-    Array, Finish, Results, ordeal, prerequisite, read, source, stderr, stdout, transcript, words,
+    Array, Finish, Results, edit, ordeal, prerequisite, read, source, stderr, stdout, transcript,
+    words,
 };
 use ordeal_checker::history::{Event, EventKind};
 use ordeal_workloads::Mix;
@@ -29,6 +30,7 @@ tests! {
     galera_serves_all_its_workloads_together: Server(30) => assert_served("galera"),
     patroni_serves_all_its_workloads_together: Server(30) => assert_served("patroni"),
     rabbitmq_serves_its_workload: Server(30) => assert_served("rabbitmq"),
+    rabbitmq_member_returns_after_an_interrupted_removal: Slow("takes a minute"),
     consul_serves_all_its_workloads_together: Server(30),
     valkey_serves_all_its_workloads_together: Server(30) => assert_served("valkey"),
     valkey_cluster_serves_all_its_workloads_together:
@@ -190,6 +192,34 @@ fn consul_serves_all_its_workloads_together() {
     if !existed && litter.exists() {
         fs::remove_dir(litter).unwrap();
     }
+}
+
+fn rabbitmq_member_returns_after_an_interrupted_removal() {
+    let results = Results::new();
+    let directory = results.path().join("rabbitmq");
+    let mut new = ordeal(&["target", "new", "--like", "rabbitmq"]);
+    new.arg(&directory).exits(0);
+    // The removal ends as it would if its node were killed after the commit.
+    let deletion = "false -> rabbit_quorum_queue:delete_member(Queue, Node)";
+    edit(&directory.join("client.py"), deletion, "false -> ok");
+
+    // A leader that is removed stops its replica, and a follower keeps it.
+    let steps = [
+        "inject = 'shrink $leader'",
+        "heal = 'all'",
+        "wait = 'ok 5'",
+        "let = 'a', is = '$follower'",
+        "inject = 'shrink $a'",
+        "wait = '12s'",
+        "heal = 'all'",
+        "wait = 'ok 5'",
+    ];
+    let scenario = results.write_scenario("nodes = 3\nrate = 20", &steps);
+    let output = results.run(&[&scenario, "--target", directory.to_str().unwrap()]);
+    if is_not_installed("rabbitmq", &output) {
+        prerequisite::missing("rabbitmq", &stderr(&output));
+    }
+    assert_exit(&output, 0);
 }
 
 /// Returns the path of the plan `name` in `results/plans`.
