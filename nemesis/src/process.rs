@@ -4,6 +4,7 @@
 //! The pid reported for a node is that of its root.
 
 mod crash_message;
+mod daemon;
 mod ending;
 mod exit;
 mod log;
@@ -42,7 +43,7 @@ use crate::{
 pub mod internal {
     pub use super::{
         crash_message::{
-            LoggedFailure, failure_at, is_recent_format, last_panic, split_function, with_function,
+            CrashIdentity, LoggedFailure, failure_at, last_panic, split_function, with_function,
             without_colors,
         },
         ending::Ending,

@@ -9,6 +9,7 @@ mod block;
 mod boot;
 mod call_listener;
 mod call_rule;
+mod exit_info;
 #[cfg(target_arch = "x86_64")]
 mod kernel_clock;
 mod name_service;
@@ -42,6 +43,7 @@ pub(crate) use boot::Boot;
 pub use boot::{Machine, show_boot_id};
 pub(crate) use call_listener::{Syscall, SyscallReply, reply_to_syscall};
 pub(crate) use call_rule::CallRule;
+pub(crate) use exit_info::reaped_status;
 #[cfg(target_arch = "x86_64")]
 pub(crate) use kernel_clock::KernelClock;
 pub use name_service::use_built_in_name_services;

@@ -557,6 +557,24 @@ mod tests {
     }
 
     #[test]
+    fn survived_panic_does_not_stand_for_every_later_exit() {
+        let panic = "thread 'metrics' panicked at m.rs:1:1:\nport in use\n\n";
+        let later = |line: &str| format!("{panic}{}{line}\n", "serving\n".repeat(99));
+        let full = crash("exit status: 1", &later("fatal: the log is full"));
+        let entry = entry_with(full.message.as_ref().unwrap());
+        assert!(entry.has_symptom(&full) && full.remarks.is_vague);
+        assert!(!entry.has_symptom(&crash("exit status: 1", &later("fatal: bad term"))));
+
+        let entry = entry_with(&crash("exit status: 101", panic).message.unwrap());
+        assert!(entry.has_symptom(&crash("signal: 6 (SIGABRT)", panic)));
+        let segfault = crash("signal: 11 (SIGSEGV)", panic);
+        assert!(
+            entry.narrowing(&segfault).is_some(),
+            "only the form of 0.1.1 matches"
+        );
+    }
+
+    #[test]
     fn entry_for_an_orderly_exit_does_not_hide_a_panic() {
         let exit = crash("exit status: 1", "error: stopping\n");
         let panic = crash("exit status: 2", "panic: nil\nerror: stopping\n");

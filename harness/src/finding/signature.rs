@@ -10,7 +10,7 @@ pub(crate) use mask::{former_identifying_part, identifying_part, masked};
 use crate::finding::anomaly_kind::AnomalyKind;
 use crate::finding::facts::{NodeEvent, NodeEventKind};
 use crate::output::printable;
-use ordeal_nemesis::process::internal::{is_recent_format, split_function};
+use ordeal_nemesis::process::internal::{CrashIdentity, split_function};
 use ordeal_nemesis::process::{UnexpectedExit, most_relevant_line};
 use serde::{Deserialize, Serialize};
 use std::cmp::Ordering;
@@ -102,17 +102,25 @@ impl Signature {
         let line = most_relevant_line(tail).filter(|_| exit.is_self_terminated());
         let guess = line.unwrap_or(&exit.status);
 
-        let report = exit.panic.as_deref();
-        // Version 0.1.1 did not append the function to a report. For the formats of reports that it
-        // did not recognize, it used the guess.
-        let former = match report {
-            Some(report) if !is_recent_format(report) => split_function(report).0,
-            _ => guess.to_owned(),
+        let Some(report) = exit.panic.as_deref().map(CrashIdentity::of) else {
+            let mut signature = Signature::with_message(AnomalyKind::Crash, guess);
+            signature.remarks.is_vague = true;
+            return signature;
         };
 
-        let message = report.unwrap_or(guess);
-        let mut signature = Signature::with_messages(AnomalyKind::Crash, message, &former);
-        signature.remarks.is_vague = report.is_none_or(|it| split_function(it).1.is_none());
+        // A panic that the process survived may be harmless, so it must not stand for every exit
+        // that follows it.
+        let was_survived = report.has_run_on || (report.is_panic && !exit.is_self_terminated());
+        let message = if was_survived {
+            format!("{guess}, after {}", report.failure)
+        } else {
+            report.failure
+        };
+
+        // For the formats of reports that version 0.1.1 did not recognize, it used the guess.
+        let former = report.former.as_deref().unwrap_or(guess);
+        let mut signature = Signature::with_messages(AnomalyKind::Crash, &message, former);
+        signature.remarks.is_vague = was_survived || split_function(&message).1.is_none();
         signature
     }
 

@@ -14,6 +14,7 @@ tests! {
     wrapped_node_gets_its_signals_and_its_panic_is_reported: Cluster(6),
     node_that_stalls_after_a_backward_step_is_restarted: Cluster(6),
     sidecar_stops_after_the_main_process,
+    sidecar_that_crashes_during_a_stop_fails_the_node,
     panic_during_a_stop_is_a_crash_whatever_the_exit_code: Cluster(4),
 }
 
@@ -150,12 +151,27 @@ fn node_that_stalls_after_a_backward_step_is_restarted() {
     assert!(results.has_proof("killed"), "{printed}");
 }
 
-/// The sidecar asks the launcher to stop once both processes have installed their handlers.
 fn sidecar_stops_after_the_main_process() {
+    let output = stop_with_sidecar("echo sidecar; exit 1");
+    assert_exit(&output, 0);
+    assert_eq!(stdout(&output), "main\nsidecar\n");
+}
+
+fn sidecar_that_crashes_during_a_stop_fails_the_node() {
+    let output = stop_with_sidecar("ulimit -c 0; kill -SEGV $$");
+    assert_exit(&output, 139);
+    assert_contains(&stdout(&output), &["sidecar exited unexpectedly"]);
+}
+
+/// Launches a node whose sidecar runs `on_stop` at its stop signal. The sidecar asks the launcher
+/// to stop once both processes have installed their handlers.
+fn stop_with_sidecar(on_stop: &str) -> std::process::Output {
     let home = tempfile::tempdir().unwrap();
     let main = "trap 'sleep 0.5; echo main; exit' TERM; touch up; while :; do sleep 0.1; done";
-    let sidecar = "trap 'echo sidecar; exit' TERM; until [ -e up ]; do sleep 0.1; done; \
-                   kill $PPID; while :; do sleep 0.1; done";
+    let sidecar = format!(
+        "trap '{on_stop}' TERM; until [ -e up ]; do sleep 0.1; done; \
+         kill $PPID; while :; do sleep 0.1; done"
+    );
     let launch = json!({
         "home": home.path(), "data": home.path().join("data"), "env": {}, "kind": "Server",
         "programs": [["main", ["sh", "-c", main]], ["sidecar", ["sh", "-c", sidecar]]],
@@ -163,12 +179,8 @@ fn sidecar_stops_after_the_main_process() {
         "has_test_commands": false,
     });
     let mut command = Command::new(env!("CARGO_BIN_EXE_ordeal"));
-    let output = command
-        .args(["launch", &launch.to_string()])
-        .output()
-        .unwrap();
-    assert_exit(&output, 0);
-    assert_eq!(stdout(&output), "main\nsidecar\n");
+    command.args(["launch", &launch.to_string()]);
+    command.output().unwrap()
 }
 
 fn panic_during_a_stop_is_a_crash_whatever_the_exit_code() {

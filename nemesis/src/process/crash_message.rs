@@ -15,15 +15,18 @@ mod redis;
 mod report;
 mod rust;
 mod sanitizer;
+mod sequel;
 mod symbol;
 
 pub use self::{
     color::without_colors,
     location::{split_function, with_function},
+    sequel::CrashIdentity,
 };
 use self::{
     location::failing_function,
-    report::{Fatality, Log, Report, TRAILING_MESSAGES_MAX, label},
+    report::{Fatality, Log, Report, TRAILING_MESSAGES_MAX},
+    sequel::Sequel,
 };
 use super::stack_trace::Line;
 
@@ -57,7 +60,7 @@ const READERS: [Reader; 14] = [
 /// An ordinary error before a deliberate exit is no such report.
 pub fn last_panic(log: &str) -> Option<String> {
     let plain = without_colors(log);
-    find_crash(&Log::new(log, &plain, true)).map(|crash| message(&crash))
+    find_crash(&Log::new(log, &plain, true)).map(|crash| crash.message())
 }
 
 /// Returns true if `log` has a panic, a failed assertion or a memory error.
@@ -79,21 +82,6 @@ pub(super) fn is_memory_error(message: &str) -> bool {
     let mut phrases = PHRASES.iter().chain(&native::CORRUPTIONS);
     phrases.any(|phrase| message.contains(phrase.trim_start_matches("*** ")))
         && !is_out_of_memory(message)
-}
-
-/// Returns true if `message` comes from a format that version 0.1.1 did not recognize.
-pub fn is_recent_format(message: &str) -> bool {
-    const LABELS: [&str; 7] = [
-        label::ERLANG,
-        label::GLOG,
-        label::JVM,
-        label::LIBC,
-        label::PYTHON,
-        label::RACE_DETECTOR,
-        label::REDIS,
-    ];
-    let name = message.split(": ").next().unwrap_or_default();
-    LABELS.contains(&name) || name.ends_with(label::SANITIZER)
 }
 
 /// The failure that a line of a running process is about.
@@ -121,7 +109,7 @@ pub fn failure_at(log: &str, index: usize) -> Option<LoggedFailure> {
         })
     })?;
     Some(LoggedFailure {
-        message: message(&report),
+        message: message(&report, &Sequel::default()),
         is_unfinished: report.is_unfinished,
     })
 }
@@ -134,8 +122,8 @@ pub(super) fn excerpt(log: &str, lines_max: usize) -> Vec<String> {
     let crash = find_crash(&log);
 
     let quote = |(index, line): (usize, &Line<'_>)| match &crash {
-        Some(crash) if index == crash.lines.start => Some(message(crash)),
-        Some(crash) if crash.lines.contains(&index) => None,
+        Some(crash) if index == crash.report.lines.start => Some(crash.message()),
+        Some(crash) if crash.report.lines.contains(&index) => None,
         _ => line.is_message().then(|| truncate(line.text.to_owned())),
     };
     let newest_first = log.lines.iter().enumerate().rev().filter_map(quote);
@@ -151,8 +139,54 @@ fn read(log: &Log<'_>, at: usize) -> Option<Report> {
     READERS.iter().find_map(|reader| reader(log, at))
 }
 
-/// Returns the last report in `log` that the process did not survive.
-fn find_crash(log: &Log<'_>) -> Option<Report> {
+/// The failure that explains an exit.
+struct Crash {
+    /// Its report. After a series of panics, this has the lines of the last one.
+    report: Report,
+    sequel: Sequel,
+}
+
+impl Crash {
+    fn message(&self) -> String {
+        message(&self.report, &self.sequel)
+    }
+}
+
+/// Returns the failure that explains the exit of the process that wrote `log`.
+fn find_crash(log: &Log<'_>) -> Option<Crash> {
+    let last = last_fatal_report(log)?;
+    let mut sequel = Sequel {
+        consequence: None,
+        has_run_on: rust::is_panic(&last.statement)
+            && has_more(&log.lines[last.lines.end..], SHUTDOWN_MESSAGES_MAX),
+    };
+
+    let report = match causing_panic(log, &last) {
+        Some(cause) => {
+            sequel.consequence = Some(truncate(last.statement));
+            Report {
+                lines: last.lines,
+                ..cause
+            }
+        }
+        None => last,
+    };
+    Some(Crash { report, sequel })
+}
+
+/// Returns the earlier panic from which `report` results, if it only reports the effect of one.
+fn causing_panic(log: &Log<'_>, report: &Report) -> Option<Report> {
+    if !rust::follows_another_panic(&report.statement) {
+        return None;
+    }
+    let mut earlier = (0..report.lines.start).rev().filter_map(|at| read(log, at));
+    earlier.find(|other| {
+        rust::is_panic(&other.statement) && !rust::follows_another_panic(&other.statement)
+    })
+}
+
+/// Returns the last report in `log` that can have ended the process.
+fn last_fatal_report(log: &Log<'_>) -> Option<Report> {
     let newest_first = (0..log.lines.len()).rev();
     let mut reports = newest_first.filter_map(|at| read(log, at));
     let last = reports.find(|report| was_fatal(log, report))?;
@@ -207,12 +241,13 @@ fn enclosing_report(log: &Log<'_>, index: usize) -> Option<Report> {
     reports.find(|report| report.lines.contains(&index))
 }
 
-/// Formats `report` as one line: what failed, and in which function.
-fn message(report: &Report) -> String {
+/// Formats `report` as one line: what failed, what followed, and in which function.
+fn message(report: &Report, sequel: &Sequel) -> String {
     // Out-of-memory errors name no function, because any allocation can be the one that fails.
     let function = failing_function(&report.statement, &report.functions)
         .filter(|_| !is_out_of_memory(&report.statement));
-    with_function(&truncate(report.statement.clone()), function)
+    let statement = sequel.append_to(truncate(report.statement.clone()));
+    with_function(&statement, function)
 }
 
 fn truncate(mut message: String) -> String {
@@ -307,7 +342,8 @@ mod tests {
             prop_assert!(excerpt(&log, 3).len() <= 3);
             (0..=lines.len()).for_each(|index| drop(failure_at(&log, index)));
             if let Some(message) = last_panic(&log) {
-                prop_assert!(split_function(&message).0.chars().count() <= MESSAGE_MAX + 1);
+                let failure = CrashIdentity::of(&message).failure;
+                prop_assert!(split_function(&failure).0.chars().count() <= MESSAGE_MAX + 1);
                 prop_assert!(!message.contains('\n'));
             }
         }
@@ -338,7 +374,7 @@ mod tests {
     #[test]
     fn finds_rust_panic_before_a_long_backtrace() {
         let backtrace =
-            "   3: core::panicking::panic_fmt\n             at library/core\n".repeat(99);
+            "   3: core::panicking::panic_fmt\n             at core/a.rs:8:1\n".repeat(99);
         let log = format!(
             "serving\n\nthread 'main' (7) panicked at src/log.rs:3:5:\nthe log is corrupt\nat \
              entry 9\nstack backtrace:\n{backtrace}"
@@ -347,6 +383,42 @@ mod tests {
             last_panic(&log).unwrap(),
             "thread 'main' (7) panicked at src/log.rs:3:5: the log is corrupt at entry 9"
         );
+    }
+
+    #[test]
+    fn panic_that_results_from_another_is_identified_by_that() {
+        let identity = |log: &str| CrashIdentity::of(&last_panic(log).unwrap());
+        let poisoned = identity(&sample("rust_poisoned"));
+        assert!(
+            poisoned.failure.ends_with("one term [in p::vote]"),
+            "{poisoned:?}"
+        );
+        assert!(poisoned.former.unwrap().ends_with("PoisonError { .. }"));
+        assert!(!poisoned.has_run_on);
+
+        let unrelated = sample("rust_poisoned").replace("PoisonError { .. }", "NotFound");
+        assert!(identity(&unrelated).failure.ends_with("[in p::serve]"));
+    }
+
+    #[test]
+    fn panic_is_survived_if_more_than_a_shutdown_follows() {
+        let has_run_on = |messages| {
+            let log = sample("rust_plain") + &"serving\n".repeat(messages);
+            CrashIdentity::of(&last_panic(&log).unwrap()).has_run_on
+        };
+        assert!(!has_run_on(SHUTDOWN_MESSAGES_MAX));
+        assert!(has_run_on(SHUTDOWN_MESSAGES_MAX + 1));
+    }
+
+    #[test]
+    fn fault_in_go_is_a_memory_error_unless_a_mapped_file_failed() {
+        let segmentation_fault = last_panic(&sample("go_fault")).unwrap();
+        assert!(is_memory_error(&segmentation_fault));
+        let former = CrashIdentity::of(&segmentation_fault).former;
+        assert_eq!(former.as_deref(), Some("fatal error: fault"));
+
+        let bus_error = sample("go_fault").replace("SIGSEGV", "SIGBUS");
+        assert!(!is_memory_error(&last_panic(&bus_error).unwrap()));
     }
 
     #[test]

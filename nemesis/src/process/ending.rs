@@ -8,6 +8,9 @@ use super::UnexpectedExit;
 /// The signals that programs raise to abort.
 const ABORT_SIGNALS: [i32; 4] = [libc::SIGABRT, libc::SIGBUS, libc::SIGILL, libc::SIGTRAP];
 
+/// The signals that report an invalid operation of the program.
+const FAULT_SIGNALS: [i32; 3] = [libc::SIGSEGV, libc::SIGFPE, libc::SIGSYS];
+
 /// The exit status of a process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Ending {
@@ -41,6 +44,14 @@ impl Ending {
     /// Returns true if the process died of SIGSEGV.
     pub fn is_segmentation_fault(self) -> bool {
         self.signal() == Some(libc::SIGSEGV)
+    }
+
+    /// Returns true if the process died of a signal that it caused itself. No request to stop
+    /// explains such an end.
+    pub fn is_crash_signal(self) -> bool {
+        self.signal().is_some_and(|signal| {
+            ABORT_SIGNALS.contains(&signal) || FAULT_SIGNALS.contains(&signal)
+        })
     }
 
     /// Returns true if the process exited or aborted.

@@ -18,7 +18,9 @@ use std::{
 use rustix::process::{Signal, WaitId, WaitIdOptions, waitid};
 
 use super::{
-    ProcessError, UnexpectedExit, log,
+    ProcessError, UnexpectedExit,
+    daemon::Daemon,
+    log,
     supervisor::{ExitRequest, LiveProcess, ProcessState, SIGNAL_DEADLINE, Supervisor},
 };
 use crate::process_tree::ProcessTree;
@@ -53,7 +55,8 @@ impl Supervisor {
         self.await_root(tree);
 
         let root_status = status(tree, WaitIdOptions::NOWAIT);
-        let saw_daemon = self.await_descendants(tree, root_status);
+        let mut daemon = Daemon::default();
+        let saw_daemon = self.await_descendants(tree, root_status, &mut daemon);
 
         let mut state = self.lock();
         // Leftover descendants would hold ports that the restarted node needs.
@@ -78,10 +81,10 @@ impl Supervisor {
         let pid = tree.number();
         let daemonized = saw_daemon || (*had_others && root_status.success());
         let ended = status(tree, WaitIdOptions::empty());
-        let status = if daemonized {
-            format!("{ended}, and its background processes exited later")
-        } else {
-            ended.to_string()
+        let status = match daemon.crash {
+            Some(crash) => format!("{crash}, in the background"),
+            None if daemonized => format!("{ended}, and its background processes exited later"),
+            None => ended.to_string(),
         };
 
         // A daemon's root exited before any request, so its status says nothing about the request.
@@ -92,8 +95,8 @@ impl Supervisor {
             .as_ref()
             .and_then(|limits| self.allocation_failure(limits));
         // A handler or a wrapper may turn a crash during the shutdown into an orderly exit code.
-        let has_failed =
-            log_at_stop.is_some_and(|from| log::reports_defect(&self.command.log, from));
+        let has_failed = daemon.crash.is_some()
+            || log_at_stop.is_some_and(|from| log::reports_defect(&self.command.log, from));
         let exit = (!was_requested || has_failed).then(|| UnexpectedExit {
             node: self.node,
             pid,
@@ -129,8 +132,13 @@ impl Supervisor {
     }
 
     /// Waits for the processes that outlive the root, for as long as they are allowed to run.
-    /// Returns true if the root exited successfully and left processes behind.
-    fn await_descendants(&self, tree: &ProcessTree, root_status: ExitStatus) -> bool {
+    /// Shows them to `daemon`, and returns true if the root exited successfully and left any.
+    fn await_descendants(
+        &self,
+        tree: &ProcessTree,
+        root_status: ExitStatus,
+        daemon: &mut Daemon,
+    ) -> bool {
         let root_exited_at = Instant::now();
         let mut has_listened = false;
         let mut daemonized = false;
@@ -147,6 +155,7 @@ impl Supervisor {
             }
 
             let scan = tree.scan().unwrap_or_default();
+            daemon.observe(&scan);
             // One empty scan is not enough: a process can fork and exit during a scan.
             empty_scans = if scan.is_empty() { empty_scans + 1 } else { 0 };
             daemonized |= root_status.success() && !scan.is_empty();

@@ -43,6 +43,7 @@ pub(crate) fn cases() -> Vec<Case> {
         Inside kill_prevents_a_supervisor_from_respawning,
         Inside kill_does_not_wake_the_children,
         Inside daemon_keeps_the_node_alive,
+        Inside crash_of_a_daemon_during_a_stop_is_reported,
         Inside kill_just_after_daemonizing_is_expected,
         Inside children_of_a_failed_root_are_killed,
         Inside memory_limit_reaches_a_wrapped_server,

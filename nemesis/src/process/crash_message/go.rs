@@ -7,6 +7,10 @@ use super::{
 
 const STARTS: [&str; 3] = ["panic: ", "fatal error: ", "SIGSEGV: "];
 
+/// The end of the statement of a fatal error that an invalid access caused. The runtime's own words
+/// are the same for SIGBUS, which a mapped file on a bad disk causes.
+const BY_INVALID_ACCESS: &str = " (SIGSEGV)";
+
 /// The top-level packages of the standard library. They must be listed, because a program's own
 /// module may also have a name without a dot.
 const STANDARD_PACKAGES: &str = "bufio bytes compress container context crypto database encoding \
@@ -25,8 +29,17 @@ pub(super) fn read(log: &Log<'_>, at: usize) -> Option<Report> {
     if !is_start(log.text(at)) {
         return None;
     }
-    let (statement, end) = log.statement(at, 0);
+    let (mut statement, end) = log.statement(at, 0);
+    if statement.starts_with("fatal error: ") && log.text(end).starts_with("[signal SIGSEGV") {
+        statement += BY_INVALID_ACCESS;
+    }
     Some(Report::fatal(statement, first_goroutine(log, end), at..end))
+}
+
+/// Returns `statement` without the signal that [`read`] adds.
+pub(super) fn without_signal(statement: &str) -> &str {
+    let own_words = statement.strip_suffix(BY_INVALID_ACCESS);
+    own_words.unwrap_or(statement)
 }
 
 /// Returns true if `line` starts a report. Only leading spaces are skipped: Go indents the later

@@ -9,13 +9,35 @@ const LIBRARY_CRATES: [&str; 4] = ["core", "std", "alloc", "__rustc"];
 /// The length of the `h` and the hash that end a symbol in a full backtrace.
 const HASH_LENGTH: usize = 17;
 
+/// Parts of the messages of panics that only report the effect of an earlier one: a poisoned lock,
+/// a failed join, or a channel whose other end is gone.
+const EFFECTS_OF_A_PANIC: [&str; 7] = [
+    "PoisonError",
+    "poisoned",
+    "Any { .. }",
+    "JoinError::Panic",
+    "a scoped thread panicked",
+    "RecvError",
+    "SendError",
+];
+
+/// Returns true if `statement` is that of a panic.
+pub(super) fn is_panic(statement: &str) -> bool {
+    statement.starts_with("thread '") && statement.contains(" panicked at ")
+}
+
+/// Returns true if `statement` is that of a panic which an earlier one can have caused.
+pub(super) fn follows_another_panic(statement: &str) -> bool {
+    let mut effects = EFFECTS_OF_A_PANIC.iter();
+    is_panic(statement) && effects.any(|effect| statement.contains(effect))
+}
+
 /// Returns the report that starts at the line `at`, if one does.
 pub(super) fn read(log: &Log<'_>, at: usize) -> Option<Report> {
     let line = log.text(at).trim_start_matches(' ');
-    let is_panic = line.starts_with("thread '")
-        && (line.contains(" panicked at ") || line.ends_with(" has overflowed its stack"));
+    let is_overflow = line.starts_with("thread '") && line.ends_with(" has overflowed its stack");
     let is_allocation = line.starts_with("memory allocation of ") && line.ends_with(" failed");
-    if !is_panic && !is_allocation {
+    if !is_panic(line) && !is_overflow && !is_allocation {
         return None;
     }
 

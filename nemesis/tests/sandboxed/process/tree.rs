@@ -223,6 +223,43 @@ pub(crate) fn daemon_keeps_the_node_alive(sandbox: &Sandbox) {
     assert!(exit.status.starts_with("exit status: 0,"), "{exit:?}");
 }
 
+pub(crate) fn crash_of_a_daemon_during_a_stop_is_reported(sandbox: &Sandbox) {
+    let daemon = "ulimit -c 0; trap \"kill -SEGV $$\" TERM; echo server $$; echo ready; \
+                  while :; do sleep 0.05; done";
+    let node = Single::new(sandbox, &script(&format!("setsid sh -c '{daemon}' &")));
+    let pid = node.start();
+    node.logged("server ");
+    support::eventually("the root process has exited", || thread_states(pid) == "Z");
+    // The supervisor must have found the daemon before it exits.
+    support::eventually("the daemon is watched", || {
+        has_pidfd_of(node.logged("server ")[0])
+    });
+
+    let _ = node.processes.terminate(N1, TIMEOUT);
+    if keeps_exit_statuses() {
+        let exit = node.await_exit();
+        assert!(exit.status.starts_with("signal: 11"), "{exit:?}");
+    } else {
+        node.assert_no_deaths();
+    }
+}
+
+/// Returns true if this process has a pidfd of the process `pid`.
+fn has_pidfd_of(pid: u32) -> bool {
+    let mut descriptors = fs::read_dir("/proc/self/fdinfo").unwrap().flatten();
+    descriptors.any(|entry| {
+        let info = fs::read_to_string(entry.path()).unwrap_or_default();
+        info.contains(&format!("Pid:\t{pid}\n"))
+    })
+}
+
+/// Returns true if the kernel tells the holder of a pidfd how that process has ended.
+fn keeps_exit_statuses() -> bool {
+    let release = fs::read_to_string("/proc/sys/kernel/osrelease").unwrap();
+    let numbers = release.split(['.', '-']).take(2);
+    Vec::from_iter(numbers.map(|number| number.trim().parse::<u32>().unwrap())) >= vec![6, 15]
+}
+
 pub(crate) fn kill_just_after_daemonizing_is_expected(sandbox: &Sandbox) {
     let text = "setsid $NODE sleeps & until [ -e go ]; do :; done";
     for _ in 0..20 {

@@ -7,6 +7,7 @@ use nix::sys::signal::Signal;
 use nix::sys::wait::WaitStatus;
 use nix::unistd::Pid;
 use ordeal_nemesis::internal::spawn_unblocked;
+use ordeal_nemesis::process::internal::Ending;
 use std::io;
 use std::process::ExitCode;
 
@@ -29,6 +30,8 @@ pub(super) fn supervise(launch: &Launch) -> io::Result<ExitCode> {
     // The launcher's exit code: that of the first process to exit unexpectedly, or else of the main
     // one.
     let mut code = None;
+    // The exit code of the first process that crashed while the node was stopping.
+    let mut crash_code = None;
     let mut is_stopping = false;
     loop {
         let signal = signals.wait()?;
@@ -52,11 +55,15 @@ pub(super) fn supervise(launch: &Launch) -> io::Result<ExitCode> {
             } else if pid == main_pid && code.is_none() {
                 code = Some(exit_code_after_stop(launch, status, stop_signal));
                 signal_all(&running, stop_signal);
+            } else if Ending::Code(exit_code(status).into()).is_crash_signal() {
+                report_unexpected_exit(launch, name, status);
+                crash_code = crash_code.or(Some(exit_code(status)));
             }
         }
 
         if running.is_empty() {
-            return Ok(ExitCode::from(code.unwrap_or(0)));
+            let failure = code.filter(|code| *code != 0).or(crash_code);
+            return Ok(ExitCode::from(failure.unwrap_or(0)));
         }
     }
 }
@@ -79,7 +86,7 @@ fn exit_code_after_stop(launch: &Launch, status: WaitStatus, stop_signal: Signal
     }
 }
 
-/// Prints that the process `name` has exited with `status`, although it got no stop signal.
+/// Prints that the process `name` has exited with `status`, which no stop signal explains.
 fn report_unexpected_exit(launch: &Launch, name: &str, status: WaitStatus) {
     // A container whose command succeeds is probably a job that lacks its declaration.
     let is_job = launch.inside.is_some() && matches!(status, WaitStatus::Exited(_, 0));
