@@ -13,7 +13,7 @@ use crate::finding::check::Check;
 use crate::finding::facts::{
     AppliedExcuse, Convergence, EpisodeRef, Group, LostFiles, Outcomes, OwnCommands, TraceGap,
 };
-use crate::finding::facts::{CutShort, Share};
+use crate::finding::facts::{CutShort, Cutoff, Share};
 use crate::finding::known::KnownEntry;
 use crate::finding::signature::Signature;
 use crate::output::node_names::NodeNames;
@@ -276,10 +276,19 @@ impl Verdict {
         self.responders_known.unwrap_or(self.target == "raft")
     }
 
-    /// Returns the part of its plan that the run tested, if its time cut it short.
+    /// Returns the part of its plan that the run tested, if it was cut short.
     pub(crate) fn share(&self) -> Option<Share> {
-        let finding = self.coverage.finding(Check::CutShort)?;
-        finding.details.get().map(|facts: CutShort| facts.share)
+        self.cut_short().map(|facts| facts.share)
+    }
+
+    /// Returns true if a failure kept the run from playing all of its episodes.
+    pub(crate) fn was_ended_by_failure(&self) -> bool {
+        self.cut_short()
+            .is_some_and(|facts| facts.by == Cutoff::Failure)
+    }
+
+    fn cut_short(&self) -> Option<CutShort> {
+        self.coverage.finding(Check::CutShort)?.details.get()
     }
 
     /// Returns the four axes that every run has, with their results, in display order.

@@ -90,20 +90,21 @@ impl Tally {
 
         let is_covered = verdict.coverage.validity == Validity::Valid;
         // The absence of the finding means something only if the run tested all that it should.
-        // Another violation can end a run early, or hide the result of a check.
-        let is_complete = is_covered
-            && verdict.interrupted.is_none()
-            && verdict
-                .axes()
-                .iter()
-                .all(|(_, axis)| axis.validity != Validity::Unknown);
+        // Another violation can end a run early, even if it is a known one.
+        let is_complete =
+            is_covered && verdict.interrupted.is_none() && !verdict.was_ended_by_failure();
+        let are_checks_decided = verdict
+            .axes()
+            .iter()
+            .all(|(_, axis)| axis.validity != Validity::Unknown);
         // Timing decides whether a bug gets a precise name, such as `stale read`, or is only
         // reported as `not linearizable`. A run with the latter may thus have the sought bug.
         let may_be_unnamed = side_effects(&sought.kind).contains(&AnomalyKind::NotLinearizable)
             && others.contains(&Signature::of_kind(AnomalyKind::NotLinearizable));
 
         // `Exit::Known` is a run that passes, apart from findings that the user has accepted.
-        if is_hit || (is_complete && !may_be_unnamed) || verdict.status() == Exit::Known {
+        let is_absent = (are_checks_decided && !may_be_unnamed) || verdict.status() == Exit::Known;
+        if is_hit || (is_complete && is_absent) {
             tally.rate.count(is_hit);
         } else {
             tally.undecided = 1;
@@ -230,7 +231,10 @@ impl Replays<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::finding::check::Check;
+    use crate::finding::facts::CutShort;
     use crate::tests::{parse, stored_verdict};
+    use crate::verdict::WithKnown;
     use serde_json::json;
 
     #[test]
@@ -285,6 +289,29 @@ mod tests {
         verdict.interrupted = None;
         verdict.coverage.validity = Validity::Valid;
         verdict
+    }
+
+    #[test]
+    fn run_that_a_known_crash_ended_is_no_evidence() {
+        let sought = Signature::of_kind(AnomalyKind::LostWrite);
+        let mut complete = complete_run_with("crash");
+        complete.with_known = Some(WithKnown::Passed);
+        assert_eq!(complete.status(), Exit::Known);
+        assert_eq!(Tally::of(&complete, &sought).rate.runs, 1);
+
+        let mut uncovered = complete.clone();
+        uncovered.coverage.validity = Validity::Invalid;
+        assert_eq!(Tally::of(&uncovered, &sought).undecided, 1);
+
+        let facts: CutShort = parse(json!({
+            "by": "failure",
+            "share": { "tested": 1, "planned": 4, "unit": "episodes" },
+            "rounds": { "count": 4, "minimum": 4 },
+        }));
+        let finding = Check::CutShort.finding(Validity::Valid, &facts);
+        let mut ended = complete;
+        ended.coverage.findings.push(finding);
+        assert_eq!(Tally::of(&ended, &sought).undecided, 1);
     }
 
     #[test]

@@ -3,12 +3,14 @@
 //! SDK assertions are those that a target makes through the Antithesis SDK. One that is `must_hit`
 //! is meant to be reached during a run.
 
+use super::excuses::Circumstances;
 use super::ruling::worst;
 use super::survey::Survey;
 use super::symptom::Symptom;
+use crate::evidence::Evidence;
 use crate::finding::check::Check;
 use crate::finding::facts::{AssertionSummary, ReachedEvents};
-use crate::finding::facts::{AssertionType, CommandOutcome, NodeEventKind};
+use crate::finding::facts::{AssertionType, CommandOutcome, NodeEvent, NodeEventKind};
 use crate::finding::signature::Signature;
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
 use std::collections::BTreeSet;
@@ -30,24 +32,12 @@ pub(super) fn check(survey: &Survey<'_>) -> Option<Finding> {
         }
     }
 
-    let reports = survey.rulings_on(|symptom| match symptom {
-        Symptom::Report(event) => Some((event, event.kind.anomaly()?)),
-        _ => None,
-    });
-    // A node may repeat an error many times, so keep only the first report of each error per node.
-    let mut seen = BTreeSet::new();
-    let mut violations = Vec::new();
-    let mut excused = 0;
-    for &((event, (kind, key)), ruling) in &reports {
-        if ruling.validity() == Validity::Valid {
-            excused += 1;
-            continue;
-        }
-        let is_first_report = seen.insert((Signature::of_event(event), event.node));
-        if is_first_report {
-            violations.push((kind, key, event));
-        }
-    }
+    let reports = survey.rulings_on(|symptom| matches!(symptom, Symptom::Report(_)).then_some(()));
+    let excused = reports
+        .iter()
+        .filter(|(_, ruling)| ruling.validity() == Validity::Valid)
+        .count();
+    let violations = violations(evidence);
 
     let logs = evidence.plan.cluster.log_patterns();
     let succeeded = evidence.events.iter().filter(|event| {
@@ -55,7 +45,7 @@ pub(super) fn check(survey: &Survey<'_>) -> Option<Finding> {
         matches!(event.kind, NodeEventKind::TestCommand { outcome, .. } if outcome == success)
     });
     let facts = AssertionSummary {
-        first: violations.first().map(|(.., event)| (*event).clone()),
+        first: violations.first().copied().cloned(),
         violations: violations.len(),
         properties: properties.len(),
         patterns: logs.map_or(0, |logs| logs.fail.len()),
@@ -73,14 +63,34 @@ pub(super) fn check(survey: &Survey<'_>) -> Option<Finding> {
     let anomalies = violations
         .into_iter()
         .take(ANOMALIES_MAX)
-        .map(|(kind, key, event)| {
+        .filter_map(|event| {
+            let (kind, key) = event.kind.anomaly()?;
             let mut anomaly = Anomaly::new(kind, event);
             anomaly.key = key.map(str::to_owned);
             anomaly.nodes = vec![event.node.to_string()];
-            anomaly
+            Some(anomaly)
         });
     finding.anomalies = anomalies.collect();
     Some(finding)
+}
+
+/// Returns the reported errors that are not excused. A node may repeat an error many times, so this
+/// has only the first report of each error per node.
+pub(super) fn violations(evidence: &Evidence) -> Vec<&NodeEvent> {
+    let circumstances = Circumstances::after_run(evidence);
+    let errors = evidence.events.iter().filter(|event| {
+        event.kind.is_violation() && !circumstances.excuses(Symptom::Report(event))
+    });
+
+    let mut seen = BTreeSet::new();
+    let mut violations = Vec::new();
+    for event in errors {
+        let is_first_report = seen.insert((Signature::of_event(event), event.node));
+        if is_first_report {
+            violations.push(event);
+        }
+    }
+    violations
 }
 
 /// Returns the coverage finding that counts log events and reached assertions, if there are any.

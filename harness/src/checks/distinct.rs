@@ -5,6 +5,7 @@
 //! Occurrences with the same *signature*, which omits the details of the run, are one distinct
 //! finding. A finding is *known* if an *entry* of the user's list of accepted bugs covers it.
 
+use super::assertions::violations;
 use super::disturbances::downtime;
 use super::episodes::culprit;
 use super::excuses::crashes;
@@ -12,15 +13,20 @@ use crate::evidence::Evidence;
 use crate::finding::anomaly_kind::AnomalyKind;
 use crate::finding::axis::Axis;
 use crate::finding::check::Check;
-use crate::finding::facts::{Effect, FailedStep, Group, Incident, NodeEvent};
+use crate::finding::facts::{Effect, FailedStep, Group, Incident, NodeEvent, Stall};
 use crate::finding::known::{KnownEntry, LogSearch, Occurrence};
 use crate::finding::signature::Signature;
+use crate::time::clock::nanos;
 use crate::verdict::{DistinctFinding, Exit, Verdict, WithKnown};
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
 use ordeal_checker::history::Time;
 use ordeal_nemesis::Node;
 use ordeal_nemesis::internal::Outage;
 use std::collections::BTreeSet;
+use std::time::Duration;
+
+/// The maximum number of distinct findings in a verdict. A log can have any number of errors.
+const FINDINGS_MAX: usize = 200;
 
 /// An occurrence, and its position in the verdict.
 struct Located {
@@ -68,7 +74,8 @@ pub(crate) fn identify_findings(
         }
 
         let is_same = |finding: &&mut DistinctFinding| {
-            finding.signature.symptom() == occurrence.signature.symptom()
+            finding.signature.kind == occurrence.signature.kind
+                && finding.signature.message == occurrence.signature.message
                 && finding.signature.workload == occurrence.signature.workload
                 && finding.known.as_ref() == entry
         };
@@ -102,6 +109,7 @@ pub(crate) fn identify_findings(
     }
 
     let are_all_known = known_count > 0 && known_count == findings.len();
+    findings.truncate(FINDINGS_MAX);
     verdict.findings = findings;
     verdict.with_known = are_all_known.then(|| status_with_known(verdict, evidence));
 }
@@ -384,8 +392,15 @@ fn reported_errors(finding: &Finding, evidence: &Evidence) -> Vec<(Signature, Ti
             step.time,
         ))
     };
-    let errors: Option<Vec<_>> = finding.anomalies.iter().map(error).collect();
-    errors.unwrap_or_default()
+    let listed: Option<Vec<_>> = finding.anomalies.iter().map(error).collect();
+    let mut errors = listed.unwrap_or_default();
+
+    // This check lists only its first violations, and known ones must not hide the others.
+    if Check::Assertions.produced(finding) && !errors.is_empty() {
+        let omitted = violations(evidence).into_iter().skip(errors.len());
+        errors.extend(omitted.filter_map(|event| Some((Signature::of_event(event)?, event.time))));
+    }
+    errors
 }
 
 /// Returns true if `anomaly` is a lack of service that a crash explains.
@@ -406,12 +421,23 @@ fn crash_prevented_recovery(anomaly: &Anomaly, evidence: &Evidence) -> bool {
         // Older runs did not record `has_exited`. A node without a role did not respond.
         status.is_none_or(|status| status.has_exited.unwrap_or(status.role.is_none()))
     };
-    let crashed = crashes(evidence).into_iter().map(|crash| crash.death.node);
+    let mut crashes = crashes(evidence);
+    if let Some(stall) = anomaly.details.get::<Stall>() {
+        crashes.retain(|crash| has_ended_with(&stall, crash.time, evidence));
+    }
+    let crashed = crashes.into_iter().map(|crash| crash.death.node);
     let down = BTreeSet::from_iter(crashed.filter(has_stayed_down));
 
     let topology = evidence.plan.cluster.topology();
     let is_cluster_down = !topology.is_available(&down, &BTreeSet::new());
     (down.iter()).any(|node| is_cluster_down || anomaly.nodes.contains(&node.to_string()))
+}
+
+/// Returns true if `stall` lasted until `time`. It is recorded only up to the last request that
+/// timed out before then.
+fn has_ended_with(stall: &Stall, time: Time, evidence: &Evidence) -> bool {
+    let length = Duration::from_millis(stall.duration_ms) + evidence.plan.clients.op_timeout.0;
+    (stall.time.0..=stall.time.0.saturating_add(nanos(length))).contains(&time.0)
 }
 
 /// Returns true if a node that had crashed in the same episode was down during the outage.

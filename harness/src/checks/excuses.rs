@@ -5,6 +5,9 @@
 //! and to restart a node. A test writes the table into `docs/excuses.md`, and another requires for
 //! each row a run that needs it and a similar run that it does not excuse.
 //!
+//! An exit that ordeal has requested is no symptom, unless the process crashes on its way out.
+//! The manual's page has that rule under "What is not an excuse".
+//!
 //! Each row names a predicate further down, which returns the [`Ground`] on which the row applies,
 //! or `None`. An `Excused` failure leaves the run valid, and an `Undecided` one makes it unknown.
 
@@ -106,11 +109,23 @@ pub(crate) const EXCUSES: &[Excuse] = &[
         applies: declared_fault,
     },
     Excuse {
+        name: "slowed_machine",
+        effect: Excused,
+        manual: [
+            "A stall that is shorter than the recovery bound, without the time that a busy machine \
+             took from the nodes",
+            "During that stall",
+            "A node needs CPU time to answer",
+        ],
+        applies: slowed_machine,
+    },
+    Excuse {
         name: "stall_after_backward_step",
         effect: Excused,
         manual: [
-            "A stall that began before a clock had made up for the backward step of a heal, or a \
-             lack of service that ended when ordeal restarted the processes with that clock",
+            "A stall that began before a clock had made up for the backward step of a heal, and \
+             ended within the recovery bound after that. Or a lack of service that ended when \
+             ordeal restarted the processes with that clock",
             "If it, or its episode, begins within 120 s of that heal",
             "A correct process oversleeps by the size of the step",
         ],
@@ -502,6 +517,20 @@ fn other_members(symptom: Symptom<'_>, circumstances: Circumstances<'_>) -> Opti
         .then(|| Ground::Members(members.clone()))
 }
 
+/// Applies to a stall in which the nodes did not get as much time to work as the recovery bound.
+fn slowed_machine(symptom: Symptom<'_>, circumstances: Circumstances<'_>) -> Option<Ground> {
+    let Symptom::Stall(Silence { since, until, .. }) = symptom else {
+        return None;
+    };
+    is_within_bound(since, until, circumstances.evidence?).then_some(Ground::Plain)
+}
+
+/// Returns true if the nodes had less time to work from `since` to `until` than the recovery bound.
+fn is_within_bound(since: Time, until: Time, evidence: &Evidence) -> bool {
+    let worked = evidence.record.machine_load.worked(since, until);
+    worked < evidence.plan.phases.recovery_bound.0
+}
+
 /// Applies to a lack of service during which the machine gave the nodes too little CPU time.
 fn starved_machine(symptom: Symptom<'_>, circumstances: Circumstances<'_>) -> Option<Ground> {
     let Evidence { record, plan, .. } = circumstances.evidence?;
@@ -597,8 +626,11 @@ fn possible_oversleep(
 ) -> Option<(Time, Time)> {
     match symptom {
         Symptom::Stall(Silence { since, until, .. }) => {
-            let made_up = last_backward_step(until, circumstances)?.backward_step_end_ns()?;
-            (since.0 < made_up).then_some((since, until))
+            // An earlier and larger step can outlast the latest one.
+            let steps = backward_steps(until, circumstances);
+            let made_up = Time(steps.filter_map(FaultReport::backward_step_end_ns).max()?);
+            let has_woken = is_within_bound(made_up.min(until), until, circumstances.evidence?);
+            (since < made_up && has_woken).then_some((since, until))
         }
         Symptom::StallUntilRestart { since, until } => Some((since, until)),
         Symptom::Outage { episode, .. } if episode.needed_clock_restart => {
@@ -610,7 +642,15 @@ fn possible_oversleep(
 
 /// Returns the last fault whose heal stepped a clock back before `time`.
 fn last_backward_step(time: Time, circumstances: Circumstances<'_>) -> Option<&FaultReport> {
-    circumstances.faults.iter().rfind(|fault| {
+    backward_steps(time, circumstances).next_back()
+}
+
+/// Returns the faults whose heals stepped a clock back before `time`.
+fn backward_steps(
+    time: Time,
+    circumstances: Circumstances<'_>,
+) -> impl DoubleEndedIterator<Item = &FaultReport> {
+    circumstances.faults.iter().filter(move |fault| {
         let is_healed = fault.window_ns.is_some_and(|(_, heal)| heal <= time.0);
         is_healed && fault.backward_step_end_ns().is_some()
     })

@@ -10,8 +10,22 @@ use ordeal_checker::finding::{Anomaly, Finding, Validity};
 use ordeal_checker::history::Time;
 use ordeal_checker::protocol::{Invariant, Kind, Place, Report, Situation, Violation};
 
-/// The maximum number of anomalies in the finding. Each group can have one per invariant.
+/// The number of anomalies after which the finding lists only the first of each further invariant.
+/// Each group can have one per invariant.
 const ANOMALIES_MAX: usize = 100;
+
+/// Limits the number of `violations`, but keeps one of each invariant, so that a known bug in many
+/// groups cannot hide another.
+fn limited<T>(violations: Vec<T>, invariant: impl Fn(&T) -> Invariant) -> Vec<T> {
+    let mut kept = Vec::new();
+    for next in violations {
+        let is_alike = |other: &T| invariant(other) == invariant(&next);
+        if kept.len() < ANOMALIES_MAX || !kept.iter().any(is_alike) {
+            kept.push(next);
+        }
+    }
+    kept
+}
 
 /// Returns the facts of `report`, which is about the events of this number of `nodes`. `time_of`
 /// returns the time of an event, if it is known.
@@ -52,7 +66,7 @@ pub(crate) fn summarize(
     };
     let mut violations = Vec::from_iter(causes.into_iter().map(describe));
     violations.sort_by_key(|violation| violation.time);
-    violations.truncate(ANOMALIES_MAX);
+    let violations = limited(violations, |it| it.violation.invariant);
 
     // The events before a gap are enough to prove a violation.
     let outcome = match (violations.first(), gap) {
@@ -129,4 +143,19 @@ fn anomaly(facts: &TraceViolation) -> Anomaly {
     let mut anomaly = Anomaly::new(kind, facts).with_key(facts.node.clone());
     anomaly.nodes = vec![facts.node.clone()];
     anomaly
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn many_violations_of_one_invariant_leave_room_for_another() {
+        let (common, rare) = (Invariant::ALL[0], Invariant::ALL[1]);
+        let mut all = vec![common; 2 * ANOMALIES_MAX];
+        all.extend([rare, rare]);
+
+        let kept = limited(all, |invariant| *invariant);
+        assert_eq!(kept[ANOMALIES_MAX - 1..], [common, rare]);
+    }
 }

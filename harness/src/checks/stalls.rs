@@ -5,6 +5,7 @@
 //! too, and a later kill can end that hang before the check would notice it.
 
 use super::disturbances::Disturbances;
+use super::excuses::Circumstances;
 use super::symptom::{Scope, Silence, Symptom};
 use crate::evidence::Evidence;
 use crate::time::clock::nanos;
@@ -101,7 +102,7 @@ impl<'a> StallObserver<'a> {
     /// Adds an `unanswered` request to the node's silence, and records a stall if the silence has
     /// become too long.
     fn extend_silence(&mut self, unanswered: Silence<'a>) {
-        let Evidence { plan, record, .. } = self.evidence;
+        let plan = &self.evidence.plan;
         let key = (unanswered.node, unanswered.scope);
         let Some(silence) = self.current.get_mut(&key) else {
             return;
@@ -124,13 +125,8 @@ impl<'a> StallObserver<'a> {
         }
         silence.until = silence.until.max(unanswered.until);
 
-        // `worked` is the length of the silence without the time that a busy machine took from the
-        // nodes. It is slower to compute and never exceeds the real length, which is thus compared
-        // first.
         let bound = plan.phases.recovery_bound.0;
-        if silence.until.0.saturating_sub(silence.since.0) >= nanos(bound)
-            && record.machine_load.worked(silence.since, silence.until) >= bound
-        {
+        if silence.until.0.saturating_sub(silence.since.0) >= nanos(bound) {
             self.stalls.insert((key.0, key.1, silence.since), *silence);
         }
     }
@@ -142,10 +138,17 @@ impl<'a> StallObserver<'a> {
         let mut stalls = Vec::from_iter(self.stalls.values().copied());
         stalls.retain(|stall| !(has_missed_recovery && stall.until > last_heal));
 
-        // A stall implies those of the narrower scopes, so only the widest is reported.
+        // A stall implies those of the narrower scopes, so only the widest is reported. One with an
+        // excuse must not replace a longer one without.
+        let circumstances = Circumstances::after_run(self.evidence);
+        let is_certain =
+            |stall: &Silence<'a>| !circumstances.has_excuse_for(Symptom::Stall(*stall));
         let is_part_of = |part: &Silence<'a>, whole: &Silence<'a>| {
             let overlaps = part.since <= whole.until && whole.since <= part.until;
-            whole.scope.is_wider_than(part.scope) && part.node == whole.node && overlaps
+            whole.scope.is_wider_than(part.scope)
+                && part.node == whole.node
+                && overlaps
+                && (is_certain(whole) || !is_certain(part))
         };
         stalls.retain(|part| !self.stalls.values().any(|whole| is_part_of(part, whole)));
 

@@ -186,6 +186,14 @@ impl Run {
         };
         super::verdict("run", &input).unwrap()
     }
+
+    /// Returns the verdict with its distinct findings, given the `known` entries in TOML.
+    fn verdict_with_known(&self, known: &[&str]) -> Verdict {
+        let entries = Vec::from_iter(known.iter().map(|keys| toml::from_str(keys).unwrap()));
+        let mut verdict = self.verdict();
+        super::identify_findings(&mut verdict, &self.evidence, &entries, &|_, _| false);
+        verdict
+    }
 }
 
 /// Returns each finding as `axis.check`, followed by `?` if it is unknown or `!` if invalid.

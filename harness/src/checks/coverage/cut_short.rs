@@ -1,4 +1,5 @@
-//! Measures the share of a run that `--time` or `--limit` cut short, and requires a minimum of it.
+//! Measures the share of a run that `--time`, `--limit` or a failure cut short, and requires a
+//! minimum of it.
 //!
 //! The other checks require nothing of the episodes and faults for which there was no time.
 //! Without a minimum, one round would be enough for a pass.
@@ -23,7 +24,7 @@ const MIN_ROUNDS: u32 = 4;
 /// The default of `--min-operations`.
 const MIN_OPERATIONS: u32 = 100;
 
-/// Returns the finding, or `None` if the run's time did not cut it short.
+/// Returns the finding, or `None` if nothing cut the run short.
 pub(super) fn finding(service: &ServiceCoverage<'_>) -> Option<Finding> {
     let evidence = service.evidence;
     let plan = &evidence.plan;
@@ -54,7 +55,7 @@ pub(super) fn finding(service: &ServiceCoverage<'_>) -> Option<Finding> {
     Some(Check::CutShort.finding(validity, &facts))
 }
 
-/// Returns the setting that left no time for a part of the faults, if one did.
+/// Returns what kept the run from injecting a part of its faults, if anything did.
 pub(super) fn cutoff(evidence: &Evidence) -> Option<Cutoff> {
     let plan = &evidence.plan;
     let record = &evidence.record;
@@ -73,15 +74,21 @@ pub(super) fn cutoff(evidence: &Evidence) -> Option<Cutoff> {
         Pacing::Rounds => {}
     }
 
+    if has_finished_its_episodes(evidence) {
+        return None;
+    }
+    if record.episodes.iter().any(has_failed) {
+        return Some(Cutoff::Failure);
+    }
+
     // If the plan's time is only an upper limit, the run may skip an episode before that time is
     // up, to save time for the required episodes.
     let is_by_time = record.is_time_up || !plan.faults.fills_time();
-    let cutoff = if is_by_limit {
+    if is_by_limit {
         Some(Cutoff::Limit)
     } else {
         is_by_time.then_some(Cutoff::Time)
-    };
-    cutoff.filter(|_| lacks_time_for_an_episode(evidence))
+    }
 }
 
 fn main_length(evidence: &Evidence) -> Duration {
@@ -105,18 +112,20 @@ fn principal_episodes(evidence: &Evidence) -> Vec<usize> {
     principal
 }
 
-/// Returns true if a principal episode was skipped or stopped, and no failure ended the run.
-fn lacks_time_for_an_episode(evidence: &Evidence) -> bool {
+/// Returns true if a failure in `episode` ended the run.
+fn has_failed(episode: &EpisodeRecord) -> bool {
+    let halt = episode.halt;
+    halt.is_some_and(|halt| !matches!(halt, Halt::Stopped | Halt::Silent))
+}
+
+/// Returns true if no principal episode was skipped or stopped.
+fn has_finished_its_episodes(evidence: &Evidence) -> bool {
     let played = &evidence.record.episodes;
-    let has_failed = |run: &EpisodeRecord| {
-        run.halt
-            .is_some_and(|halt| !matches!(halt, Halt::Stopped | Halt::Silent))
-    };
     let is_finished = |index: usize| {
         let mut runs = played.iter().filter(|run| run.number == index + 1);
         runs.any(|run| run.halt.is_none())
     };
-    !played.iter().any(has_failed) && !principal_episodes(evidence).into_iter().all(is_finished)
+    principal_episodes(evidence).into_iter().all(is_finished)
 }
 
 fn counted_rounds<T>(series: &Series<'_, T>) -> u64 {

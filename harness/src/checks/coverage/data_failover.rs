@@ -25,7 +25,7 @@ pub(in crate::checks) fn finding(evidence: &Evidence) -> Option<Finding> {
     let is_short = match cutoff(evidence) {
         Some(Cutoff::Limit) => true,
         Some(Cutoff::Time) => plan.faults.fills_time(),
-        None => false,
+        Some(Cutoff::Failure) | None => false,
     };
     if is_short || evidence.record.interrupted.is_some() {
         return None;

@@ -8,37 +8,42 @@ const UNCOVERED: &str = "2 coverage.episodes?";
 const SHORT: &str = "0 coverage.episodes coverage.cut_short";
 const TOO_SHORT: &str = "2 coverage.episodes coverage.cut_short?";
 
-/// Gives a clean run two episodes, from 2 s to 4 s and from 4 s to 6 s. Each has one round with one
-/// fault. The plan has the extra `keys`, and its second episode the keys `second`.
-fn play(outcome: &str, [keys, second]: [&str; 2], change: impl FnOnce(&mut Run)) -> Verdict {
+/// Asserts the outcome of a run with [two episodes](add_episodes) after `change`.
+fn play(outcome: &str, keys: [&str; 2], change: impl FnOnce(&mut Run)) -> Verdict {
     expect(outcome, |run| {
-        let round = "[[episode.round]]\nsteps = ['inject kill n2', 'heal all']";
-        let plan = format!(
-            "{keys}\n[[episode]]\ntheme = 'a'\n{round}\n[[episode]]\ntheme = 'b'\n{second}\n{round}"
-        );
-        run.evidence.plan.faults = Faults::Episodes(toml::from_str(&plan).unwrap());
-        run.record().faults.clear();
-        for (id, theme, from) in [(1, "a", 2000), (2, "b", 4000)] {
-            let start_ns = from * MS;
-            let end_ns = (from + 2000) * MS;
-            let faults = vec![id];
-            run.add_fault(fault(id, "kill n2", (from, from + 2000)));
-            run.record().episodes.push(EpisodeRecord {
-                number: id as usize,
-                theme: theme.into(),
-                start_ns,
-                end_ns,
-                rounds: vec![RoundRecord {
-                    start_ns,
-                    end_ns,
-                    faults,
-                    ..RoundRecord::default()
-                }],
-                ..EpisodeRecord::default()
-            });
-        }
+        add_episodes(run, keys);
         change(run);
     })
+}
+
+/// Gives a clean run two episodes, from 2 s to 4 s and from 4 s to 6 s. Each has one round with one
+/// fault. The plan has the extra `keys`, and its second episode the keys `second`.
+fn add_episodes(run: &mut Run, [keys, second]: [&str; 2]) {
+    let round = "[[episode.round]]\nsteps = ['inject kill n2', 'heal all']";
+    let plan = format!(
+        "{keys}\n[[episode]]\ntheme = 'a'\n{round}\n[[episode]]\ntheme = 'b'\n{second}\n{round}"
+    );
+    run.evidence.plan.faults = Faults::Episodes(toml::from_str(&plan).unwrap());
+    run.record().faults.clear();
+    for (id, theme, from) in [(1, "a", 2000), (2, "b", 4000)] {
+        let start_ns = from * MS;
+        let end_ns = (from + 2000) * MS;
+        let faults = vec![id];
+        run.add_fault(fault(id, "kill n2", (from, from + 2000)));
+        run.record().episodes.push(EpisodeRecord {
+            number: id as usize,
+            theme: theme.into(),
+            start_ns,
+            end_ns,
+            rounds: vec![RoundRecord {
+                start_ns,
+                end_ns,
+                faults,
+                ..RoundRecord::default()
+            }],
+            ..EpisodeRecord::default()
+        });
+    }
 }
 
 #[test]
@@ -176,6 +181,25 @@ fn short_run_needs_a_minimum_of_rounds_and_operations() {
             let summary = &verdict.coverage.summary;
             assert_eq!(summary.contains(named), flag == Some(named), "{summary}");
         }
+    }
+}
+
+#[test]
+fn known_crash_that_ends_the_run_needs_the_minimum_too() {
+    for (min_rounds, code) in [(1, 0), (2, 2)] {
+        let mut run = Run::clean();
+        add_episodes(&mut run, ["", ""]);
+        stop_in_first_episode(&mut run);
+        run.record().episodes[0].halt = Some(Halt::Unrecovered);
+        run.evidence.plan.checks.min_rounds = Some(min_rounds);
+        let exit = json!({
+            "time": 4000 * MS, "node": "n2", "pid": 7, "status": "exit status: 1", "log_tail": [],
+        });
+        run.record().deaths.push(parse(exit));
+
+        let verdict = run.verdict_with_known(&["kind = 'crash'\nreason = 'r'"]);
+        assert_eq!(verdict.status().code(), code);
+        assert_eq!(verdict.share().unwrap().to_string(), "1 of 2 episodes");
     }
 }
 

@@ -75,6 +75,15 @@ const EXAMPLES: &[(&str, u8, Example)] = &[
             (pick(is_covered, "clock n2: +3600s", "clock n2: +1s").parse()).unwrap();
         stalls::silence(run, "", 7500..9000);
     }),
+    ("stall_after_backward_step", 3, |run, is_covered| {
+        // The clock has made up for the step at 7.5 s.
+        meet(run, "clock n2: +1.5s");
+        stalls::silence(run, "", 7100..pick(is_covered, 8400, 9000));
+    }),
+    ("slowed_machine", 3, |run, is_covered| {
+        stalls::silence(run, "", 7500..9000);
+        wait_for_cpu(run, 9000, pick(is_covered, 2, 0));
+    }),
     ("no_promise_of_availability", 3, |run, is_covered| {
         outage(run, !is_covered);
     }),

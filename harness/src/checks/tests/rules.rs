@@ -339,3 +339,28 @@ fn node_that_serves_after_the_bound_is_late() {
         });
     }
 }
+
+#[test]
+fn many_known_errors_do_not_hide_a_new_one() {
+    let entry = "kind = 'error in log'\nmessage = 'slow *'\nreason = 'r'";
+    let log = |run: &mut Run, ms, line: &str| {
+        let event = json!({ "type": "log_failure", "line": line, "is_sanitizer": false });
+        run.emit(ms, event);
+    };
+
+    let mut run = Run::clean();
+    for first in 'g'..='z' {
+        for second in 'g'..='z' {
+            log(&mut run, 3000, &format!("slow request of {first}{second}"));
+        }
+    }
+    assert_eq!(run.verdict_with_known(&[entry]).status().code(), 0);
+
+    log(&mut run, 4000, "checksum mismatch");
+    let verdict = run.verdict_with_known(&[entry]);
+    assert_eq!(verdict.status().code(), 1);
+    assert_eq!(
+        verdict.findings[0].signature.message.as_deref(),
+        Some("checksum mismatch")
+    );
+}

@@ -1,6 +1,7 @@
 //! Tests the rule that a node must answer while no fault is active.
 
 use super::{Run, expect, fault};
+use crate::finding::check::Check;
 use crate::tests::{MS, parse};
 use ordeal_checker::history::{EventKind, Time};
 use serde_json::json;
@@ -115,6 +116,33 @@ fn silence_after_a_crash_is_not_a_second_failure() {
         });
         run.record().deaths.push(parse(exit));
     });
+}
+
+#[test]
+fn excused_stall_does_not_hide_a_longer_one_of_the_writes() {
+    let verdict = expect("3 progress.stalls!", |run| {
+        run.record().faults = vec![fault(1, "clock n2: +1.5s", (2000, 6000))];
+        silence(run, "", 7100..8400);
+        silence(run, "write", 7100..9000);
+    });
+    let stall = &verdict.progress.findings[1].anomalies[0];
+    assert_eq!(stall.details["is_of_writes"], true);
+}
+
+#[test]
+fn crash_explains_only_a_stall_that_lasts_until_then() {
+    for (silence_ms, findings) in [(400..2000, 2), (7500..9000, 1)] {
+        let mut run = Run::clean();
+        silence(&mut run, "", silence_ms);
+        let exit = json!({
+            "time": 9000 * MS, "node": "n2", "pid": 7, "status": "exit status: 1", "log_tail": [],
+        });
+        run.record().deaths.push(parse(exit));
+
+        let verdict = run.verdict_with_known(&[]);
+        assert!(verdict.progress.finding(Check::Stalls).is_some());
+        assert_eq!(verdict.findings.len(), findings, "{:?}", verdict.findings);
+    }
 }
 
 #[test]

@@ -17,7 +17,7 @@ pub(crate) struct CutShort {
     pub(crate) operations: Option<Tested>,
 }
 
-/// The setting that ended the main phase.
+/// What ended the main phase.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Cutoff {
@@ -25,6 +25,8 @@ pub(crate) enum Cutoff {
     Time,
     /// `--limit`, which covers the whole command.
     Limit,
+    /// A failure after which the run could not continue, such as a node that stayed down.
+    Failure,
 }
 
 /// The part of its plan that a run tested.

@@ -233,7 +233,7 @@ pub(crate) struct Stalls {
 }
 
 /// A time in which a node did not answer, although no fault was active.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Stall {
     pub(crate) node: Node,
     pub(crate) time: Time,

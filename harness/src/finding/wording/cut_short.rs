@@ -1,4 +1,4 @@
-//! The wording of the finding on a run that `--time` or `--limit` cut short.
+//! The wording of the finding on a run that `--time`, `--limit` or a failure cut short.
 //!
 //! Such a run passes only with a minimum of successful operations, and of rounds: attempts at a
 //! fault situation, which count if their faults were confirmed and clients got answers.
@@ -21,16 +21,17 @@ impl Display for Share {
 
 impl Display for CutShort {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let flag = match self.by {
-            Cutoff::Time => "`--time`",
-            Cutoff::Limit => "`--limit`",
+        let (cause, remedy) = match self.by {
+            Cutoff::Time => ("`--time`", "raise `--time`"),
+            Cutoff::Limit => ("`--limit`", "raise `--limit`"),
+            Cutoff::Failure => ("a failure", "avoid that failure"),
         };
-        write!(f, "{flag} cut the run short to {}", self.share)?;
+        write!(f, "{cause} cut the run short to {}", self.share)?;
 
         if !self.rounds.is_enough() {
             write!(
                 f,
-                "; {} counted, but a pass needs {} (raise {flag}, or lower `--min-rounds`)",
+                "; {} counted, but a pass needs {} ({remedy}, or lower `--min-rounds`)",
                 counted(self.rounds.count, "round"),
                 grouped(self.rounds.minimum)
             )?;
@@ -38,8 +39,8 @@ impl Display for CutShort {
         if let Some(operations) = self.operations.filter(|it| !it.is_enough()) {
             write!(
                 f,
-                "; {} succeeded, but a pass needs {} (raise {flag}, `--rate` or `--op-timeout`, or \
-                 lower `--min-operations`)",
+                "; {} succeeded, but a pass needs {} ({remedy}, raise `--rate` or `--op-timeout`, \
+                 or lower `--min-operations`)",
                 counted(operations.count, "operation"),
                 grouped(operations.minimum)
             )?;
