@@ -47,5 +47,9 @@ debian() {
         (cd "$state" && apt-get "${options[@]}" download "$package")
         dpkg-deb --extract "$state/$package"_*.deb "$directory"
     done
-    ln -s usr/bin "$directory/bin"
+    if [[ -d $directory/usr/sbin ]]; then
+        ln -s usr/sbin "$directory/bin"
+    else
+        ln -s usr/bin "$directory/bin"
+    fi
 }
