@@ -7,6 +7,7 @@
 )]
 
 mod mode;
+mod panics;
 mod recovery;
 mod signals;
 mod sockets;
@@ -137,6 +138,7 @@ struct NodeRun {
 /// | 73 | the disk is full |
 #[must_use]
 pub(crate) fn run(args: NodeArgs) -> ExitCode {
+    panics::install_hook();
     let settings = match args.into_settings() {
         Ok(settings) => settings,
         Err(error) => {
