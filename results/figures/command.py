@@ -149,14 +149,19 @@ class Invocation:
         return FAILURE if has_error else code
 
     def compare(self, published: Sequence[Entry]) -> int:
-        """Prints the sample next to the results of the last commit in `published`."""
+        """Prints each case of the sample next to its newest result in `published`."""
         results = self.results(journal.read(self.journal))
-        baseline = Results(published[-1].commit if published else "none", published, {})
-        text, worse = sample.comparison(results, baseline)
-        print(f"{text}\n")
+        # The order of the journal's lines is not that of their commits.
+        commits = list(dict.fromkeys(entry.commit for entry in reversed(published)))
+        commits = source.newest_first(self.machine.root, commits)
+        cases = sample.cases(results, [Results(commit, published, {}) for commit in commits])
+        print(f"{sample.comparison(cases, results.commit)}\n")
+
         code = self.publish()
-        if worse:
-            print(f"worse than at commit {baseline.commit}: {', '.join(worse)}")
+        if unmatched := [case.name for case in cases if not case.baseline]:
+            print(f"not compared, because the journal has no baseline: {', '.join(unmatched)}")
+        if worse := [case.name for case in cases if case.is_worse]:
+            print(f"worse than the baseline: {', '.join(worse)}")
         return REGRESSED if worse else code
 
 

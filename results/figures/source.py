@@ -2,6 +2,7 @@
 
 import os
 import subprocess
+from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -29,6 +30,14 @@ def resolve(root: Path, revision: str) -> str:
         fix = "fetch it, or name another with --commit"
         raise UsageError(f"{root} has no commit {revision} ({error}); {fix}") from error
     return full[:COMMIT_DIGITS]
+
+
+def newest_first(root: Path, commits: Sequence[str]) -> list[str]:
+    """Sorts distinct `commits` by the history of HEAD. Those outside it follow, in their order."""
+    hashes = git(root, "rev-list", "--date-order", "HEAD").split()
+    history = (full[:COMMIT_DIGITS] for full in hashes)
+    known = [commit for commit in history if commit in commits]
+    return known + [commit for commit in commits if commit not in known]
 
 
 @dataclass(frozen=True)

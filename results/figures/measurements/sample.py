@@ -1,7 +1,7 @@
 """A short sample of the detection and false-alarm measurements, which shows a regression."""
 
 from collections.abc import Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 from ..job import Job, Violations
 from ..markdown import table
@@ -62,11 +62,48 @@ def verdict(results: Results, job: Job) -> str:
     return {VALID: "valid", UNDECIDED: "undecided"}.get(results[job].outcome.exit, "violation")
 
 
-def comparison(results: Results, baseline: Results) -> tuple[str, Sequence[str]]:
-    """Returns a table of both commits' results, and the cases that have become worse."""
-    cases = {name: (detection(baseline, name), detection(results, name)) for name in DEFECTS}
-    cases |= {job.name: (verdict(baseline, job), verdict(results, job)) for job in controls()}
-    bad = ("missed", "undecided", "violation")
-    worse = [name for name, (before, now) in cases.items() if now in bad and now != before]
-    rows = [[f"`{name}`", before or "–", now or "–"] for name, (before, now) in cases.items()]
-    return table(["case", f"commit {baseline.commit}", f"commit {results.commit}"], rows), worse
+def summaries(results: Results) -> dict[str, str]:
+    """Returns the result of each case, which is empty unless its runs have finished."""
+    detections = {defect: detection(results, defect) for defect in DEFECTS}
+    return detections | {job.name: verdict(results, job) for job in controls()}
+
+
+@dataclass(frozen=True)
+class Baseline:
+    commit: str
+    result: str
+
+
+@dataclass(frozen=True)
+class Case:
+    """The search for one defect, or one default run."""
+
+    name: str
+    result: str
+    baseline: Baseline | None
+
+    @property
+    def is_worse(self) -> bool:
+        is_bad = self.result in ("missed", "undecided", "violation")
+        return is_bad and self.baseline is not None and self.result != self.baseline.result
+
+
+def cases(results: Results, earlier: Sequence[Results]) -> list[Case]:
+    """Returns the cases of `results`, each with the first of `earlier` that has its result."""
+    baselines: dict[str, Baseline] = {}
+    for candidate in earlier:
+        for name, result in summaries(candidate).items():
+            if result:
+                baselines.setdefault(name, Baseline(candidate.commit, result))
+
+    return [Case(name, result, baselines.get(name)) for name, result in summaries(results).items()]
+
+
+def comparison(compared: Sequence[Case], commit: str) -> str:
+    """Returns a table of the baselines and the results at `commit`."""
+
+    def row(case: Case) -> list[str]:
+        before = f"{case.baseline.result} at {case.baseline.commit}" if case.baseline else "none"
+        return [f"`{case.name}`", before, case.result or "–"]
+
+    return table(["case", "baseline", f"commit {commit}"], map(row, compared))

@@ -231,14 +231,45 @@ class Command(Repository):
         self.assertEqual(self.call(f"libraries --commit {first}"), (0, []))
         self.assertEqual(self.read("results/README.md"), table)
 
-    def test_sample_reports_a_missed_defect_and_a_false_alarm(self) -> None:
-        defect, before = sample.DEFECTS[0], self.read("README.md")
-        self.assertEqual(self.call(f"--sample --only defect/{defect}/*", 0, 1)[0], 2)
-        self.assertIn(f"| `{defect}` | – | found in run 2 |", self.output)
+    def test_sample_compares_each_case_with_the_newest_commit_that_has_it(self) -> None:
+        found, missed = sample.DEFECTS[:2]
+        old = source.resolve(self.root, "HEAD")
+        self.call("defaults --only default/raft/[12]", 0, 0)
+        self.commit()
+        new = source.resolve(self.root, "HEAD")
+        self.call("defaults --commit HEAD --only default/raft/2", 2)
+        self.call(f"defects --only defect/{missed}/*", 0, 0, 0)
+        # A search that has only begun is no baseline.
+        self.call(f"defects --only defect/{found}/1", 0)
+        self.call(f"defects --commit {old} --only defect/{found}/*", 1)
+        self.call(f"defects --only defect/{missed}/*", 1)
+        self.commit()
+        self.call("libraries --commit HEAD --only library/*/1", 0)
+
+        self.assertEqual(self.call(f"--sample --only defect/{missed}/*", 0, 0, 0)[0], 2)
+        self.assertEqual(self.call("--sample --only default/raft/2", 2)[0], 2)
+        self.assertIn(f"| `{missed}` | missed at {new} | missed |", self.output)
+        self.assertIn(f"| `default/raft/2` | undecided at {new} | undecided |", self.output)
+
+        self.assertEqual(self.call(f"--sample --only defect/{found}/*", 0, 0, 2)[0], 1)
         self.assertEqual(self.call("--sample --only default/raft/1", 3)[0], 1)
-        self.call(f"--sample --only defect/{sample.DEFECTS[1]}/*", 0, 0, 2)
-        self.assertIn(f"none: {sample.DEFECTS[1]}, default/raft/1\n", self.output)
+        self.assertIn(f"| `{found}` | found in run 1 at {old} | missed |", self.output)
+        self.assertIn(f"worse than the baseline: {found}, default/raft/1\n", self.output)
+
+    def test_sample_does_not_count_a_case_without_a_baseline_as_worse(self) -> None:
+        (found, missed), before = sample.DEFECTS[:2], self.read("README.md")
+        self.call(f"--sample --only defect/{found}/*", 0, 1)
+        self.call(f"--sample --only defect/{missed}/*", 0, 0, 0)
+
+        self.assertEqual(self.call("--sample --only default/raft/1", 3)[0], 2)
+        self.assertIn(f"| `{found}` | none | found in run 2 |", self.output)
+        self.assertIn(f"| `{missed}` | none | missed |", self.output)
+        self.assertRegex(self.output, f"has no baseline: .*{missed}, .*default/raft/1, ")
         self.assertEqual((self.entries(), self.read("README.md")), ([], before))
+
+    def test_commits_outside_the_history_are_the_last_choice_for_a_baseline(self) -> None:
+        head = source.resolve(self.root, "HEAD")
+        self.assertEqual(source.newest_first(self.root, ["f2", head, "f1"]), [head, "f2", "f1"])
 
     def test_signal_kills_the_running_job_and_keeps_the_finished_one(self) -> None:
         for number, code in [(signal.SIGINT, 130), (signal.SIGTERM, 143), (signal.SIGKILL, -9)]:
