@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures how often a verdict names a wrong cause; see results/README.md.
+"""Measures how often a verdict names a wrong cause; see results/benchmark/README.md.
 
     results/causes.py ORDEAL WORK_DIRECTORY [--only {cases,held_out}] [--controls]
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures known findings, `replay --confirm` and `replay --bisect`; see results/README.md.
+"""Measures known findings, `replay --confirm` and `--bisect`; see results/benchmark/README.md.
 
     results/team.py ORDEAL WORK_DIRECTORY {pairs|alike|alike_with_events|confirm|bisect}
 

@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 
 from ..job import Cost, Job, Violations
-from ..markdown import TRACK_RECORD, enumeration, fraction, headline, section
+from ..markdown import BENCHMARK, TRACK_RECORD, enumeration, fraction, headline, section
 from ..procedures import TRACE, BlackBoxRun, MutantsTable
 from ..results import Block, Measurement, Results
 from .seeds import SEEDS, runs
@@ -50,7 +50,7 @@ def targeted() -> Measurement:
 
         traced = sum(it.is_violation and set(it.axes) <= {TRACE} for it in results.outcomes(jobs))
         text = " ".join([*rates, f"In {traced} of these runs, only an invariant was violated."])
-        return [section(TRACK_RECORD, "targeted", f"{text} {results.provenance(jobs)}")]
+        return [section(BENCHMARK, "targeted", f"{text} {results.provenance(jobs)}")]
 
     return Measurement("targeted", lambda _: jobs, blocks)
 
@@ -125,9 +125,11 @@ def black_box(defects: Sequence[str]) -> Measurement:
         summary = results[table_job(results, counted)].outcome.text.strip().partition("\n\n")[0]
         single = f"A single run finds {enumeration(rates)}."
         found = sum(is_found(results, counted[defect]) for defect in defects)
-        paragraphs = summary, f"{single} {misses(results, counted)}".strip()
+        details = f"{single} {misses(results, counted)}".strip()
+        provenance = results.provenance(jobs(results))
         return [
-            section(TRACK_RECORD, "mutants", *paragraphs, results.provenance(jobs(results))),
+            section(TRACK_RECORD, "mutants", summary, provenance),
+            section(BENCHMARK, "mutants", details, provenance),
             headline("defects", found, len(defects)),
         ]
 

@@ -11,7 +11,7 @@ from typing import Any
 from ..attributions import FALSE_ALARM, UNKNOWN, Cause
 from ..declarations import rows
 from ..job import Cost, Job, Violations
-from ..markdown import LIBRARIES, TRACK_RECORD, fraction, section, table
+from ..markdown import BENCHMARK, LIBRARIES, fraction, section, table
 from ..outcome import UNDECIDED, VALID, Outcome
 from ..procedures import (
     DefectRun,
@@ -144,7 +144,7 @@ def seeded_defects(defects: Sequence[str]) -> Measurement:
         )
 
         text = f"{summary} {misses(results, counted)}".strip()
-        return [section(TRACK_RECORD, "events-defects", text, results.provenance(jobs(results)))]
+        return [section(BENCHMARK, "events-defects", text, results.provenance(jobs(results)))]
 
     return Measurement("events-defects", jobs, blocks)
 
@@ -207,6 +207,6 @@ def costs(adapters: Sequence[Adapter]) -> Measurement:
         head = ["library", "operations", "events", "ratio of CPU time", "range of the ratio"]
         text = table(head, (row(title, results.outcomes(it)) for title, it in series.items()))
         provenance = results.provenance(jobs)
-        return [section(TRACK_RECORD, "events-costs", checker, plan, text, provenance)]
+        return [section(LIBRARIES, "events-costs", checker, plan, text, provenance)]
 
     return Measurement("events-costs", lambda _: jobs, blocks)

@@ -11,7 +11,7 @@ from typing import Any
 from ..attributions import Cause
 from ..declarations import rows
 from ..job import Cost, Job, Violations
-from ..markdown import FINDINGS, TRACK_RECORD, fraction, headline, section, table
+from ..markdown import FINDINGS, LIBRARIES, TRACK_RECORD, fraction, headline, section, table
 from ..outcome import UNDECIDED, VALID, VERDICTS
 from ..procedures import Campaign
 from ..results import Block, Measurement, Results
@@ -45,7 +45,7 @@ class Setup:
     def title(self) -> str:
         title = " with ".join([self.version, *(f"`{option}`" for option in self.options)])
         if self.known:
-            title += f", with [known findings]({self.known.removeprefix('results/')})"
+            title += f", with [known findings]({self.known.removeprefix('results/libraries/')})"
         return title if self.stop_at_first else f"{title}, for the whole budget"
 
     @property
@@ -100,10 +100,12 @@ def load_bugs(root: Path) -> list[Bug]:
     return rows(root / FILE, "bug", bug)
 
 
-def describe(results: Results, jobs: Sequence[Job], causes: Mapping[str, Cause]) -> str:
-    """Counts the runs of some campaigns by their result."""
+def describe(
+    results: Results, jobs: Sequence[Job], causes: Mapping[str, Cause], prefix: str = ""
+) -> str:
+    """Counts the runs of some campaigns by their result. `prefix` leads to results/."""
     codes = [code for it in results.outcomes(jobs) for code in it.runs.values()]
-    counts = Counter(causes[name].link() for job in jobs for name in results.causes(job))
+    counts = Counter(causes[name].link(prefix) for job in jobs for name in results.causes(job))
     counts["undecided"] = codes.count(UNDECIDED)
     counts["errors without a verdict"] = sum(code not in VERDICTS for code in codes)
     parts = [f"{count}: {what}" for what, count in counts.items() if count]
@@ -145,13 +147,13 @@ class Experiment:
         is_rejected = bool(seconds) and not self.is_found(results)
         control = "not run"
         if self.control in jobs:
-            control = f"{bug.control.title}: {describe(results, [self.control], causes)}"
+            control = f"{bug.control.title}: {describe(results, [self.control], causes, '../')}"
         return [
             f"{bug.library} {bug.affected.title}",
             bug.cause.link(),
             f"{len(seconds)} of {len(campaigns)}" + ", not counted" * is_rejected,
             f"{statistics.median(seconds):.0f} s" if seconds else "–",
-            describe(results, campaigns, {**causes, bug.cause.name: THIS_BUG}),
+            describe(results, campaigns, {**causes, bug.cause.name: THIS_BUG}, "../"),
             control,
         ]
 
@@ -190,7 +192,8 @@ def released_bugs(bugs: Sequence[Bug], causes: Mapping[str, Cause]) -> Measureme
         text = table(head, (it.row(results, causes) for it in experiments))
         provenance = f"{results.provenance(jobs(results))} {LABELS}"
         return [
-            section(TRACK_RECORD, "libraries", summary, text, provenance),
+            section(TRACK_RECORD, "libraries", summary, provenance),
+            section(LIBRARIES, "libraries", text, provenance),
             headline("libraries", len(found), len(experiments)),
         ]
 

@@ -17,7 +17,7 @@ from unittest import mock
 
 from .. import journal, procedures, source
 from ..command import main
-from ..markdown import FINDINGS
+from ..markdown import FINDINGS, LIBRARIES
 from ..measurements import sample
 from ..outcome import Entry
 from ..shell import Completed, Shell
@@ -160,7 +160,7 @@ class Command(Repository):
         self.assertEqual(self.call("libraries --write"), (0, []))
         self.assertIn("<!-- libraries -->1 of 1<", self.read("README.md"))
         runs_cell = "1 of 6 valid; 3: this bug; 1: an unknown cause; 1: errors without a verdict"
-        self.assertRegex(self.read("results/README.md"), rf"\| 3 of 5 \| \d+ s \| {runs_cell} \|")
+        self.assertRegex(self.read(LIBRARIES), rf"\| 3 of 5 \| \d+ s \| {runs_cell} \|")
 
     def test_finding_is_repeated_on_its_library_and_its_runs_are_kept(self) -> None:
         self.write(

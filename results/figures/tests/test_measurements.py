@@ -171,16 +171,16 @@ class Measurements(Repository):
 
         self.measure("defects unprivileged", outcome)
         self.assert_says(README, f"<!-- defects -->2 of {len(names)}<")
-        self.assert_says(TRACK_RECORD, "`fsync_never` in 1 of 10 seeds")
-        self.assert_says(TRACK_RECORD, f"missed `{names[0]}`, ", f"`{names[3]}`, `{names[5]}`")
-        self.assert_says(TRACK_RECORD, "<!-- mutants --> A summary. A single run")
+        self.assert_says(BENCHMARK, "`fsync_never` in 1 of 10 seeds")
+        self.assert_says(BENCHMARK, f"missed `{names[0]}`, ", f"`{names[3]}`, `{names[5]}`")
+        self.assert_says(TRACK_RECORD, "<!-- mutants --> A summary. Measured at")
         self.assert_says(BENCHMARK, "| 1 of 2 found |")
         self.assertEqual([len(runs) for runs in tables], [3 + 3 * len(names) - 1 - 2])
 
     def test_library_bug_in_the_control_is_not_found(self) -> None:
         self.measure("libraries", lambda _: replace(VIOLATED, runs={"a": 1}), "lost")
         self.assert_says(TRACK_RECORD, "finds 0 of 1 bugs", "1 of 1 searches report a violation")
-        self.assert_says(TRACK_RECORD, "| 5 of 5, not counted |")
+        self.assert_says(LIBRARIES, "| 5 of 5, not counted |")
 
     def test_bug_that_the_first_campaign_misses_is_counted_separately(self) -> None:
         for missed, at_once in [("library/lost/1", 0), ("library/lost/2", 1)]:
@@ -193,22 +193,28 @@ class Measurements(Repository):
             self.assert_says(TRACK_RECORD, "finds 1 of 1 bugs", f"{at_once} of them in the first")
 
     def test_other_bugs_need_not_end_a_campaign(self) -> None:
-        keys = '["fast=on"], known = "results/k.toml", stop_at_first = false'
+        keys = '["fast=on"], known = "results/libraries/k.toml", stop_at_first = false'
         self.write(libraries.FILE, BUGS.replace('["fast=on"]', keys))
 
         def outcome(job: Job) -> Outcome:
             if job.name.startswith("control/"):
                 self.assertIn("--budget 15m --stop-at-first --seed", job.procedure.arguments)
                 return replace(VALID, runs={"a": 0})
-            self.assertRegex(job.procedure.arguments, "--known results/k.toml .*15m --seed")
+            flags = "--known results/libraries/k.toml .*15m --seed"
+            self.assertRegex(job.procedure.arguments, flags)
             return replace(VIOLATED, runs={"a": 0, "b": 1, "c": 1})
 
         self.measure("libraries", outcome, "lost")
         self.assert_says(
-            TRACK_RECORD,
+            LIBRARIES,
             "`fast=on`, with [known findings](k.toml), for the whole budget |",
             "| 5 of 5 | 30 s | 5 of 15 valid; 10: this bug | 1.1: 1 of 1 valid |",
         )
+
+    def test_causes_of_library_campaigns_link_to_their_findings(self) -> None:
+        self.measure("libraries", lambda _: replace(VIOLATED, runs={"a": 1}), "consul-node-id")
+        link = "](../findings/2026-12-27-consul-node-id/README.md)"
+        self.assert_says(LIBRARIES, f"{link} | 1.1: 0 of 1 valid;", f"{link} | Measured")
 
     def test_known_findings_exist_and_controls_accept_none(self) -> None:
         for bug in libraries.load_bugs(ROOT):
@@ -228,7 +234,7 @@ class Measurements(Repository):
 
         self.measure("targeted", outcome)
         self.assert_says(
-            TRACK_RECORD,
+            BENCHMARK,
             "2 of 10 seeds find each of `read_leader_local`, `ack_on_append`, ",
             "In 8 of these runs, only an invariant was violated.",
         )
@@ -247,7 +253,7 @@ class Measurements(Repository):
 
         self.measure("events-defects", outcome)
         self.assert_says(
-            TRACK_RECORD,
+            BENCHMARK,
             f"3 of {len(names)} defects were found, 1 of them in the first run. Of 3 control runs "
             "without a defect, 1 reported a violation and 0 were undecided.",
             f"The runs missed `{names[3]}`, ",
@@ -276,7 +282,7 @@ class Measurements(Repository):
             return replace(VALID, operations=6000, numbers=numbers)
 
         self.measure("events-costs", outcome)
-        self.assert_says(TRACK_RECORD, "| 6,000 | 9,000 | 1.05 | 0.98 to 1.30 |")
+        self.assert_says(LIBRARIES, "| 6,000 | 9,000 | 1.05 | 0.98 to 1.30 |")
 
     def test_commit_without_adapters_has_no_figures_on_events(self) -> None:
         self.write(libraries.FILE, BUGS.partition("[[adapter]]")[0])
