@@ -204,6 +204,7 @@ fn context_of(workload: &dyn Workload, request: &Request) -> RequestContext {
     let is_mix = false;
     RequestContext {
         is_custom: false,
+        is_final: false,
         process: 0,
         is_on_lists: is_on_lists(workload, is_mix, request),
     }

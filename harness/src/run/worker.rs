@@ -220,10 +220,11 @@ impl ClientSession {
         }
     }
 
-    /// Takes a client that is prepared for `request`, and whose timeout is `deadline`.
+    /// Takes a client that is prepared for `request` in `phase`, and whose timeout is `deadline`.
     async fn client_for(
         &mut self,
         request: &Request,
+        phase: RunPhase,
         deadline: Duration,
     ) -> Result<Box<dyn Client>, ClientError> {
         let mut client = self.client(deadline).await?;
@@ -232,6 +233,7 @@ impl ClientSession {
         client.set_context(RequestContext {
             process: self.process.0,
             is_custom,
+            is_final: phase == RunPhase::Final,
             is_on_lists: !is_custom && is_on_lists(&**workload, *is_mix, request),
         });
         Ok(client)
@@ -241,9 +243,13 @@ impl ClientSession {
     ///
     /// # Errors
     /// If a client cannot be created.
-    pub(super) async fn peek(&mut self, read: &Request) -> Result<Option<Value>, ClientError> {
+    pub(super) async fn peek(
+        &mut self,
+        read: &Request,
+        phase: RunPhase,
+    ) -> Result<Option<Value>, ClientError> {
         let deadline = self.context.deadline(read);
-        let mut client = self.client_for(read, deadline).await?;
+        let mut client = self.client_for(read, phase, deadline).await?;
         let wait = self.context.within_limit(deadline);
         let reply = timeout(wait, client.invoke_request(read)).await;
         if let Ok(Outcome::Ok(result)) = reply.map(|reply| reply.outcome) {
@@ -279,7 +285,7 @@ impl ClientSession {
             return Err(ClientError::new(error));
         }
         let clock = self.context.clock;
-        let mut client = self.client_for(request, deadline).await?;
+        let mut client = self.client_for(request, phase, deadline).await?;
         let sent = clock.now();
         self.record(request, sent, phase, self.node, None);
         let grace = if request.takes_one() {

@@ -57,6 +57,8 @@ pub struct RequestContext {
     /// Whether the request belongs to a workload of the user's own. Its name then implies nothing,
     /// and its argument and its result must be passed on unchanged.
     pub is_custom: bool,
+    /// Whether the request is one of the run's final reads.
+    pub(crate) is_final: bool,
 }
 
 /// A client that polls the status of one node.

@@ -189,9 +189,9 @@ impl PooledClient {
 
     /// Returns the reply to `operation` that `response` contains.
     ///
-    /// A malformed result is normally a bug of the client. But if the client has returned a
-    /// well-formed one for this operation before, the server may have answered another request. The
-    /// operation then becomes indeterminate, with an error code that the checks examine.
+    /// A malformed result is normally a bug of the client. But if the client is trusted, the server
+    /// may have answered another request. The operation then becomes indeterminate, with an error
+    /// code that the checks examine.
     ///
     /// # Errors
     /// If the client has violated the protocol.
@@ -219,11 +219,18 @@ impl PooledClient {
                 }
                 Ok(reply)
             }
-            Err(problem) if may_be_from_server && self.proven.lock().contains(operation.f) => {
+            Err(problem) if may_be_from_server && self.is_trusted_with(operation) => {
                 Ok(Reply::info(UNFIT_RESULT, problem))
             }
             Err(problem) => Err(problem),
         }
+    }
+
+    /// Returns true if the client has returned a well-formed result for such an operation. For a
+    /// final read, any result is enough, because it may be the only one of its kind, as `drain` is.
+    fn is_trusted_with(&self, operation: &Request) -> bool {
+        let proven = self.proven.lock();
+        proven.contains(operation.f) || (self.context.is_final && !proven.is_empty())
     }
 }
 
@@ -370,6 +377,29 @@ mod tests {
         assert!(!last_reply(&cas, &["17"]).await.1);
         let read = Request::of("read", Key(1), Value::Null);
         assert!(!last_reply(&read, &["null", "\"17\""]).await.1);
+    }
+
+    #[tokio::test]
+    async fn unfit_final_result_is_not_the_error_of_a_client_that_has_worked() {
+        let script = r#"echo ready; read line; echo '{"ok":null}'
+            read line; echo '{"ok":17}'; read line"#;
+        let enqueue = Request::keyless("enqueue", json!(1));
+        let drain = Request::keyless("drain", Value::Null);
+
+        for is_final in [true, false] {
+            let pool = pool();
+            let client = pool.connect(NODE.into(), || shell(script), Duration::from_secs(20));
+            let mut client = client.await.unwrap();
+            client.invoke_request(&enqueue).await;
+            client.set_context(RequestContext {
+                is_final,
+                ..RequestContext::default()
+            });
+
+            let reply = client.invoke_request(&drain).await;
+            assert_eq!(reply.code == UNFIT_RESULT, is_final, "{reply:?}");
+            assert_eq!(pool.finish().await.is_ok(), is_final);
+        }
     }
 
     #[tokio::test]

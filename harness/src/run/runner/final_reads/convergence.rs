@@ -7,7 +7,7 @@ use crate::finding::facts::Convergence;
 use crate::run::error::RunError;
 use crate::run::runner::context::RunContext;
 use crate::run::runner::probers::Probers;
-use crate::run::worker::ClientSession;
+use crate::run::worker::{ClientSession, RunPhase};
 use crate::target::ClientError;
 use crate::time::clock::millis;
 use ordeal_checker::history::Time;
@@ -113,7 +113,7 @@ async fn read_until_failure(
         if is_late() {
             break;
         }
-        let Some(mut result) = session.peek(read).await? else {
+        let Some(mut result) = session.peek(read, RunPhase::Final).await? else {
             break;
         };
 

@@ -7,6 +7,7 @@ use crate::plan::PlannedWorkers;
 use crate::run::error::RunError;
 use crate::run::runner::context::RunContext;
 use crate::run::runner::probers::Probers;
+use crate::run::worker::RunPhase;
 use ordeal_workloads::{Key, Request};
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -36,7 +37,7 @@ pub(super) async fn require_empty_keys(
         // Try the nodes in turn, and stay with the first that serves.
         let result = loop {
             check_startup(run)?;
-            if let Some(result) = probers.session(node).peek(&read).await? {
+            if let Some(result) = probers.session(node).peek(&read, RunPhase::WarmUp).await? {
                 break result;
             }
             if timer.is_overdue() {
