@@ -96,7 +96,7 @@ pub(crate) struct Input<'a> {
 /// # Errors
 /// If the history cannot be read.
 pub(crate) fn verdict(run: &str, input: &Input<'_>) -> Result<Verdict, Failure> {
-    let survey = Survey::of(input)?;
+    let survey = Survey::of(input, list::observers())?;
     let plan = &input.evidence.plan;
     let record = &input.evidence.record;
 

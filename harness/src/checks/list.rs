@@ -5,11 +5,11 @@
 //! which holds the run's evidence and the facts collected from its history.
 
 use super::ruling::{Ruling, worst};
-use super::survey::Survey;
+use super::survey::{Observer, Survey};
 use super::symptom::Symptom;
 use super::{
     assertions, conditions, coverage, final_reads, page_cache, progress, starvation, steps,
-    test_commands,
+    test_commands, unfit_results,
 };
 use crate::failure::Failure;
 use crate::finding::axis::Axis;
@@ -17,7 +17,7 @@ use crate::finding::check::Check;
 use crate::finding::facts::Baseline;
 use crate::plan::{FaultSource, Pacing};
 use Axis::{Assertions, Consistency, Coverage, Durability, Progress, Trace};
-use Function::{Fsyncs, Maybe, One};
+use Function::{Fsyncs, Maybe, Observed, One};
 use ordeal_checker::finding::{Finding, Validity};
 use ordeal_workloads::Axis as WorkloadAxis;
 use serde_json::json;
@@ -36,6 +36,8 @@ enum Function {
     One(fn(&Survey<'_>) -> Finding),
     /// Has a finding only if there is something to report.
     Maybe(fn(&Survey<'_>) -> Option<Finding>),
+    /// Creates an observer of the history, which has the finding.
+    Observed(fn() -> Box<dyn Observer>),
     /// Looks for failed fsyncs that may have cost the writes that the workload found missing.
     Fsyncs(WorkloadAxis),
 }
@@ -59,7 +61,9 @@ pub(super) fn rules(check: Check) -> Vec<Rule> {
             on(Durability, lacks_history, One(test_commands::no_history)),
         ],
 
-        Check::UnfitResults => vec![on(Consistency, has_history, Maybe(unfit_results))],
+        Check::UnfitResults => vec![
+            on(Consistency, has_history, Observed(unfit_results::observer)),
+        ],
 
         Check::LossWindow => vec![on(Durability, has_loss_window, Maybe(permitted_losses))],
         Check::FinalReads => vec![on(Durability, reads_under_fault, Maybe(final_reads::check))],
@@ -108,6 +112,21 @@ fn on(axis: Axis, applies: fn(&Survey<'_>) -> bool, function: Function) -> Rule 
     }
 }
 
+/// Returns the rules of all checks, in the order of their findings.
+fn all_rules() -> impl Iterator<Item = (Check, Rule)> {
+    let with_check = |&check| rules(check).into_iter().map(move |rule| (check, rule));
+    Check::ALL.iter().flat_map(with_check)
+}
+
+/// Creates the observers of the checks that have one.
+pub(super) fn observers() -> Vec<(Check, Box<dyn Observer>)> {
+    let observer = |(check, rule): (Check, Rule)| match rule.function {
+        Observed(create) => Some((check, create())),
+        One(_) | Maybe(_) | Fsyncs(_) => None,
+    };
+    all_rules().filter_map(observer).collect()
+}
+
 /// Runs the checks of `axis` that apply, and adds the ruling on each violation to `rulings`.
 ///
 /// # Errors
@@ -119,13 +138,14 @@ pub(super) fn findings(
 ) -> Result<Vec<Finding>, Failure> {
     let input = survey.input;
     let mut found = workload_findings(axis, survey);
-    for rule in Check::ALL.iter().copied().flat_map(rules) {
+    for (check, rule) in all_rules() {
         if rule.axis != axis || !(rule.applies)(survey) {
             continue;
         }
         match rule.function {
             One(function) => found.push(function(survey)),
             Maybe(function) => found.extend(function(survey)),
+            Observed(_) => found.extend(survey.observed(check)),
             Fsyncs(axis) => {
                 let own = input.results.findings(axis);
                 let faults = &input.evidence.record.faults;
@@ -258,10 +278,6 @@ fn trace(survey: &Survey<'_>) -> Option<Finding> {
     });
     finding.validity = finding.validity.max(worst(&after_damage));
     Some(finding)
-}
-
-fn unfit_results(survey: &Survey<'_>) -> Option<Finding> {
-    survey.unfit_results.finding()
 }
 
 fn crash_points(survey: &Survey<'_>) -> Option<Finding> {

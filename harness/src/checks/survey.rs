@@ -8,16 +8,26 @@ use super::recovery::{Recovery, RecoveryObserver};
 use super::ruling::Ruling;
 use super::stalls::StallObserver;
 use super::symptom::{self, Symptom};
-use super::unfit_results::UnfitResultObserver;
 use crate::checks::operation_counts::Tally;
 use crate::evidence::Evidence;
 use crate::failure::Failure;
+use crate::finding::check::Check;
 use crate::finding::facts::{Baseline, Outcomes};
 use crate::maelstrom::Measurements;
 use crate::plan::Capabilities;
 use crate::verdict::{NotExercised, OperationCounts};
+use ordeal_checker::finding::Finding;
 use ordeal_checker::history::{Event, EventKind};
 use ordeal_workloads::pairing::{Operation, Pairing};
+
+/// A check that needs nothing but the events of the history.
+pub(super) trait Observer {
+    /// Takes note of the next event.
+    fn record(&mut self, event: &Event);
+
+    /// Returns the check's finding, if the events gave it something to report.
+    fn finding(&self) -> Option<Finding>;
+}
 
 /// The facts about a run that every check, and every precondition of a check, receives.
 pub(super) struct Survey<'a> {
@@ -26,8 +36,8 @@ pub(super) struct Survey<'a> {
     pub(super) capabilities: Capabilities,
     pub(super) outcomes: OutcomeCounts,
     pub(super) by_operation: Outcomes,
-    /// The results that their operations cannot have, such as a number for a compare-and-set.
-    pub(super) unfit_results: UnfitResultObserver,
+    /// The observers that have seen the whole history, each with its check.
+    observers: Vec<(Check, Box<dyn Observer>)>,
     pub(super) coverage: Coverage<'a>,
     pub(super) recovery: Recovery,
     /// The operations that were sent while no fault was active, and how many of them failed.
@@ -41,15 +51,18 @@ pub(super) struct Survey<'a> {
 }
 
 impl<'a> Survey<'a> {
-    /// Reads the history once, detects the failures of the run, and looks up their excuses.
+    /// Reads the history once, and shows it to `observers`. Then detects the failures of the run,
+    /// and looks up their excuses.
     ///
     /// # Errors
     /// If the history cannot be read.
-    pub(super) fn of(input: &'a Input<'a>) -> Result<Self, Failure> {
+    pub(super) fn of(
+        input: &'a Input<'a>,
+        mut observers: Vec<(Check, Box<dyn Observer>)>,
+    ) -> Result<Self, Failure> {
         let evidence = input.evidence;
         let mut outcomes = OutcomeCounts::default();
         let mut tally = Tally::default();
-        let mut unfit_results = UnfitResultObserver::default();
         let mut coverage = Coverage::new(evidence, input.workload);
         let mut recovery = RecoveryObserver::new(evidence, &input.probe);
         let mut baseline = BaselineObserver::new(evidence);
@@ -70,7 +83,9 @@ impl<'a> Survey<'a> {
             let event = event?;
             outcomes.count(&event);
             tally.count(&event);
-            unfit_results.record(&event);
+            for (_, observer) in &mut observers {
+                observer.record(&event);
+            }
             if let Some(operation) = pairing.observe(event) {
                 record(&operation);
                 if let Some(measurements) = &mut measurements {
@@ -98,7 +113,7 @@ impl<'a> Survey<'a> {
             capabilities: evidence.plan.capabilities(),
             outcomes,
             by_operation: tally.finish(),
-            unfit_results,
+            observers,
             coverage,
             recovery,
             baseline: baseline.finish(),
@@ -106,6 +121,12 @@ impl<'a> Survey<'a> {
             measurements,
             not_exercised: exercised.finish(),
         })
+    }
+
+    /// Returns the finding of the observer of `check`.
+    pub(super) fn observed(&self, check: Check) -> Option<Finding> {
+        let (_, observer) = self.observers.iter().find(|(own, _)| *own == check)?;
+        observer.finding()
     }
 
     /// Returns the rulings on the failures for which `select` returns a value, each with that

@@ -2,6 +2,7 @@
 //! `cas`, is either the server's reply to another request or an error of the client. The history
 //! cannot show which, so consistency is undecided.
 
+use super::survey::Observer;
 use crate::finding::check::Check;
 use crate::finding::wording::timestamp;
 use crate::target::UNFIT_RESULT;
@@ -10,12 +11,15 @@ use ordeal_checker::history::{Event, Time};
 use serde::Serialize;
 use std::fmt::{self, Display};
 
-/// Finds the unfit results of a history.
-#[derive(Default)]
-pub(super) struct UnfitResultObserver(Option<UnfitResults>);
+/// Returns an observer that finds the unfit results of a history.
+pub(super) fn observer() -> Box<dyn Observer> {
+    Box::new(UnfitResultObserver(None))
+}
 
-impl UnfitResultObserver {
-    pub(super) fn record(&mut self, event: &Event) {
+struct UnfitResultObserver(Option<UnfitResults>);
+
+impl Observer for UnfitResultObserver {
+    fn record(&mut self, event: &Event) {
         let Some(error) = &event.error else { return };
         if error.code != UNFIT_RESULT {
             return;
@@ -30,8 +34,7 @@ impl UnfitResultObserver {
         results.count += 1;
     }
 
-    /// Returns a finding if there was any unfit result.
-    pub(super) fn finding(&self) -> Option<Finding> {
+    fn finding(&self) -> Option<Finding> {
         let facts = self.0.as_ref()?;
         Some(Check::UnfitResults.finding(Validity::Unknown, facts))
     }
