@@ -6,7 +6,7 @@
 
 use crate::output::console::print_error_line;
 use crate::output::shell::quoted_path;
-use crate::target::system::search_path;
+use crate::target::system::{Description, search_path};
 use nix::unistd::{Gid, geteuid, getgroups, setgroups};
 use std::collections::BTreeSet;
 use std::env;
@@ -16,15 +16,24 @@ use std::path::{Path, PathBuf};
 const GROUP_MAY_ENTER: u32 = 0o010;
 const OTHERS_MAY_ENTER: u32 = 0o001;
 
-/// Adds this process to the groups of the private directories that lead to `results`, the working
-/// directory and the programs. Warns if `results` stays out of reach.
-pub(super) fn join_groups(results: &Path) {
+/// Adds this process to the groups of the private directories that lead to `results`, the files of
+/// `target`, the working directory and the programs. Warns if the first two stay out of reach.
+pub(super) fn join_groups(results: &Path, target: &Description) {
     if !geteuid().is_root() {
         return;
     }
 
+    let mut needed = vec![results.to_owned()];
+    needed.extend(
+        target
+            .source
+            .as_deref()
+            .and_then(Path::parent)
+            .map(Path::to_owned),
+    );
     let mut places = Vec::from_iter(env::split_paths(&search_path()));
-    places.extend([results.to_owned(), PathBuf::from(".")]);
+    places.push(PathBuf::from("."));
+    places.extend_from_slice(&needed);
     let directories = places.iter().flat_map(|place| private_ancestors(place));
     let new_groups = directories.filter_map(|directory| directory.admitted_group);
 
@@ -34,11 +43,11 @@ pub(super) fn join_groups(results: &Path) {
 
     let is_closed =
         |directory: &PrivateDirectory| !has_joined || directory.admitted_group.is_none();
-    let mut directories = private_ancestors(results).into_iter();
+    let mut directories = needed.iter().flat_map(|place| private_ancestors(place));
     if let Some(closed) = directories.find(is_closed) {
         print_error_line(format_args!(
             "ordeal: warning: a server that does not run as root cannot enter {0}; if one fails \
-             to start, pass --results with another place, or run `chmod o+x {0}`",
+             to start, keep the target and --results elsewhere, or run `chmod o+x {0}`",
             quoted_path(&closed.path)
         ));
     }

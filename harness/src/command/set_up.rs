@@ -76,8 +76,8 @@ pub(super) fn set_up(
         // sandbox to enter.
         Box::new(ExternalSite)
     } else {
-        if plan.cluster.system.is_some() {
-            private_directories::join_groups(options.results);
+        if let Some(target) = &plan.cluster.system {
+            private_directories::join_groups(options.results, target);
         }
         // Identify this process for `ordeal clean` now, because it is not visible from the sandbox.
         let outer = ProcessIdentity::of(std::process::id());

@@ -14,6 +14,7 @@ tests! {
     missing_installation_is_one_line_and_leaves_no_run,
     limit_ends_a_version_command_that_hangs,
     server_with_its_own_user_works_below_a_private_directory: Cluster(3),
+    server_with_its_own_user_starts_from_a_private_directory: Cluster(3),
     check_of_several_services_leaves_nothing_behind,
     check_detects_faulty_clients_and_leaves_nothing_behind: SlowAlone("takes 30 s"),
 }
@@ -309,4 +310,20 @@ fn server_with_its_own_user_works_below_a_private_directory() {
     home.assert_no_violation(&run_with_mode(0o750));
     let advice = format!("chmod o+x {}", home.path().display());
     assert_error(&run_with_mode(0o700), 70, &[&advice]);
+}
+
+fn server_with_its_own_user_starts_from_a_private_directory() {
+    prerequisite::root();
+    let (results, starter) = (Results::new(), StarterTarget::new());
+    let (home, target) = (starter.0.path(), starter.path());
+    starter.declare("user = '1234'");
+    // The run copies the target's directory, but not a server that lies next to it.
+    let server = home.join("server.py");
+    fs::rename(target.join("server.py"), &server).unwrap();
+    starter.change("target.toml", "{dir}/server.py", server.to_str().unwrap());
+    chown(home, Some(1001), Some(1001)).unwrap();
+    fs::set_permissions(home, fs::Permissions::from_mode(0o750)).unwrap();
+
+    let plan = results.plan(&script(&format!("{LIGHT}\nnodes = 1"), "wait = 'ok 30'"));
+    results.assert_no_violation(&results.run(&[&plan, "--target", target.to_str().unwrap()]));
 }
