@@ -6,6 +6,7 @@ use crate::config::file_kind::FileKind;
 use crate::config::{names, toml_file};
 use crate::custom::Definition;
 use crate::output::printable;
+use crate::output::shell::quoted_path;
 use crate::target::system::Description;
 use ordeal_nemesis::internal::Theme;
 use ordeal_workloads::WorkloadName;
@@ -26,7 +27,7 @@ pub(crate) fn read(path: &Path) -> Result<Draft, PlanError> {
     if !path.exists() && directory.join("target.toml").is_file() {
         return Err(PlanError::Invalid(format!(
             "{0} is a target directory, not a plan; use `ordeal run --target {0}`",
-            directory.display()
+            quoted_path(directory)
         )));
     }
 

@@ -13,6 +13,7 @@ use std::process::Stdio;
 tests! {
     invalid_flags_are_rejected_with_their_values,
     common_mistakes_get_the_right_spelling,
+    suggested_commands_quote_their_paths,
     misplaced_file_is_directed_to_its_command,
     missing_file_is_reported_with_a_fix,
     invalid_workload_mix_is_rejected,
@@ -107,6 +108,17 @@ fn misplaced_file_is_directed_to_its_command() {
         let output = ordeal(&words(command)).arg(&file).finish();
         assert_error(&output, 64, &[&file, advice]);
     }
+}
+
+fn suggested_commands_quote_their_paths() {
+    let directory = Results::new();
+    let target = directory.at("my system");
+    fs::create_dir(&target).unwrap();
+    fs::write(target.join("target.toml"), "").unwrap();
+
+    let output = ordeal(&["run"]).arg(&target).finish();
+    let advice = format!("--target '{}'", target.display());
+    assert_error(&output, 64, &[&advice]);
 }
 
 fn missing_file_is_reported_with_a_fix() {

@@ -14,6 +14,7 @@ tests! {
     large_report_opens_and_zooms: Benchmark(),
     report_names_the_stale_read_and_its_fault,
     logs_are_merged_on_the_clock_of_the_run,
+    suggested_logs_command_quotes_its_directory,
 }
 
 /// The number of synthetic operations that a large report adds to the recorded run. It is more than
@@ -197,6 +198,15 @@ fn logs_are_merged_on_the_clock_of_the_run() {
     fs::remove_file(run.0.at("log-times.jsonl")).unwrap();
     assert_eq!(stdout(&logs(&run, "", 0)).matches(" tick ").count(), 6_000);
     assert_error(&logs(&run, "--around 8s", 64), 64, &["no times"]);
+}
+
+fn suggested_logs_command_quotes_its_directory() {
+    let (run, parent) = (Run::with(0).with_logs(1, 0), Results::new());
+    let directory = parent.at("my run");
+    copy_files(run.0.path().to_str().unwrap(), &directory);
+
+    let printed = stdout(&ordeal(&["report"]).arg(&directory).exits(0));
+    assert_contains(&printed, &[&format!("logs '{}'", directory.display())]);
 }
 
 fn assert_large_report_has_every_operation(page: &mut Page) {

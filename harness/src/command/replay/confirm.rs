@@ -14,6 +14,7 @@ use crate::config::span::Span;
 use crate::failure::Failure;
 use crate::output::console::print_error_line;
 use crate::output::printable;
+use crate::output::shell::quoted_path;
 use crate::plan::{Plan, Variants};
 use crate::target::Targets;
 use crate::target::build::{Build, Digest};
@@ -95,7 +96,7 @@ impl<'a> Replay<'a> {
             let _ = writeln!(text, "changed options: {options}");
         }
         if let Some(source) = self.changed_source() {
-            let directory = printable::path(source.parent().unwrap_or(source));
+            let directory = quoted_path(source.parent().unwrap_or(source));
             let _ = writeln!(
                 text,
                 "{directory} has changed, but this replay uses the run's copy of it; to test \
