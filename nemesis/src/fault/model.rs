@@ -60,15 +60,16 @@ pub enum DataOperation {
 pub fn is_reserved(word: &str) -> bool {
     const OTHERS: &str =
         "of in on at after before any that ahead clients leaders follower rest partition";
-    // `stall` is a keyword, but existing targets may already use it as a name, so it stays allowed.
-    // A custom fault with that name hides the built-in one.
-    if word == "stall" {
-        return false;
-    }
-    is_selector(word)
-        || OTHERS.split(' ').any(|other| other == word)
-        || ActionSpec::WORDS.contains(&word)
-        || word.parse::<Node>().is_ok()
+    // This list must not grow, because existing targets may use a newer keyword as a name. A custom
+    // fault with such a name hides the built-in one.
+    const FAULTS: &str = "\
+        kill pause stop restart crash-loop kill-starting slow-cpu memory halves isolate bridge \
+        ring one-way clients cut chase packets hold gate power-loss disk damage clock grow \
+        shrink replace propose transfer campaign step-down snapshot compact upgrade downgrade \
+        custom";
+
+    let mut keywords = OTHERS.split(' ').chain(FAULTS.split(' '));
+    is_selector(word) || keywords.any(|keyword| keyword == word) || word.parse::<Node>().is_ok()
 }
 
 impl ClusterModel {
