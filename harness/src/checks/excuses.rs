@@ -16,7 +16,7 @@ use crate::evidence::{Evidence, NodeDeath, Transition};
 use crate::finding::axis::Axis;
 use crate::finding::facts::Effect::{self, Excused, Undecided};
 use crate::finding::facts::{
-    ClockCause, ClockDoubt, FaultRef, MemberDoubt, NodeEventKind, Overload,
+    AssertionType, ClockCause, ClockDoubt, FaultRef, MemberDoubt, NodeEventKind, Overload,
 };
 use crate::time::clock::nanos;
 use ordeal_checker::history::Time;
@@ -26,6 +26,9 @@ use ordeal_nemesis::process::UnexpectedExit;
 use ordeal_nemesis::process::internal::Ending;
 use ordeal_nemesis::scenario::{StepEvent, StepStatus};
 use std::time::Duration;
+
+/// The texts of the errors that disk faults inject: EIO in glibc and Go, EIO in musl, and ENOSPC.
+const DISK_ERRORS: [&str; 3] = ["input/output error", "i/o error", "no space left on device"];
 
 /// The time after a fault is healed during which a node may still give up because of it.
 const AFTER_HEAL: Duration = Duration::from_secs(10);
@@ -78,8 +81,8 @@ pub(crate) const EXCUSES: &[Excuse] = &[
         name: "disk_fault",
         effect: Excused,
         manual: [
-            "An exit or abort, an error in the log or a failed test command of a node that has \
-             met a disk error, a corrupt read or a damaged file",
+            "An exit or abort of a process that has met a disk error, a corrupt read or a damaged \
+             file. Also an error in its node's log, or a failed test command there",
             "From the fault until 10 s after its heal",
             "Giving up is a correct response to a bad disk",
         ],
@@ -96,6 +99,17 @@ pub(crate) const EXCUSES: &[Excuse] = &[
             "Few programs survive a failed allocation, and some do not check for one",
         ],
         applies: memory_limit,
+    },
+    Excuse {
+        name: "asserted_disk_error",
+        effect: Excused,
+        manual: [
+            "An `unreachable` assertion of a node that has met a disk error, if its message or \
+             its details quote that error",
+            "From the fault until 10 s after its heal",
+            "A system that is otherwise tested without disk errors marks their handling this way",
+        ],
+        applies: asserted_disk_error,
     },
     Excuse {
         name: "declared_fault",
@@ -389,6 +403,32 @@ fn memory_limit(symptom: Symptom<'_>, circumstances: Circumstances<'_>) -> Optio
     explaining_fault(&[FaultKind::Memory], symptom, circumstances)
 }
 
+/// Applies to an `unreachable` assertion that only reports the error of a disk fault.
+fn asserted_disk_error(symptom: Symptom<'_>, circumstances: Circumstances<'_>) -> Option<Ground> {
+    let Symptom::Report(event) = symptom else {
+        return None;
+    };
+    let NodeEventKind::Assertion(assertion) = &event.kind else {
+        return None;
+    };
+
+    let text = format!("{} {}", assertion.message, assertion.details).to_lowercase();
+    let quotes_error = DISK_ERRORS.iter().any(|error| text.contains(error));
+    if assertion.assert_type != AssertionType::Reachability || !quotes_error {
+        return None;
+    }
+
+    let fault = circumstances.faults.iter().find(|fault| {
+        let spec = &fault.planned.fault;
+        let has_met = fault.met_by.iter().any(|(node, _)| *node == event.node);
+        spec.class() == FaultKind::Disk
+            && spec.may_stop_nodes()
+            && has_met
+            && is_recent(fault, event.time)
+    })?;
+    Some(Ground::Fault(fault.into()))
+}
+
 /// Applies to a node that failed under a custom fault which the target declares to stop nodes.
 fn declared_fault(symptom: Symptom<'_>, circumstances: Circumstances<'_>) -> Option<Ground> {
     explaining_fault(&[FaultKind::Custom], symptom, circumstances)
@@ -401,16 +441,7 @@ fn explaining_fault(
     symptom: Symptom<'_>,
     circumstances: Circumstances<'_>,
 ) -> Option<Ground> {
-    let Time(time) = symptom.time()?;
-    let is_recent = |fault: &FaultReport| {
-        fault.window_ns.is_some_and(|(from, to)| {
-            // `window_ns` starts once the fault is in place on all of its nodes. The first node can
-            // be affected earlier, from the time at which the injection began.
-            let from = fault.began_ns.map_or(from, |began| began.min(from));
-            // A fault that could not be healed stays active.
-            from <= time && (!fault.healed || time <= later(to, AFTER_HEAL))
-        })
-    };
+    let time = symptom.time()?;
 
     // `met_by` lists the node and pid of each process that the fault affected. An exit must be that
     // of such a process. An error report is matched by its node alone.
@@ -429,9 +460,20 @@ fn explaining_fault(
 
     let mut faults = circumstances.faults.iter();
     let fault = faults.find(|fault| {
-        classes.contains(&fault.planned.fault.class()) && is_recent(fault) && explains(fault)
+        classes.contains(&fault.planned.fault.class()) && is_recent(fault, time) && explains(fault)
     })?;
     Some(Ground::Fault(fault.into()))
+}
+
+/// Returns true if `fault` was active at `time`, or had been healed shortly before.
+fn is_recent(fault: &FaultReport, Time(time): Time) -> bool {
+    fault.window_ns.is_some_and(|(from, to)| {
+        // `window_ns` starts once the fault is in place on all of its nodes. The first node can be
+        // affected earlier, from the time at which the injection began.
+        let from = fault.began_ns.map_or(from, |began| began.min(from));
+        // A fault that could not be healed stays active.
+        from <= time && (!fault.healed || time <= later(to, AFTER_HEAL))
+    })
 }
 
 /// Returns true if a fault of this kind can cause this kind of exit.
@@ -455,8 +497,8 @@ fn has_given_up(exit: &UnexpectedExit) -> bool {
 }
 
 /// Returns the node if `symptom` is an error in its log or a failed test command, both of which a
-/// correct node can cause when it gives up. In contrast, a sanitizer's report, a failed SDK
-/// assertion and a diverged state are bugs under any fault.
+/// correct node can cause when it gives up. Giving up does not explain a sanitizer's report, a
+/// failed SDK assertion or a diverged state.
 fn node_that_reported_error(symptom: Symptom<'_>) -> Option<Node> {
     let Symptom::Report(event) = symptom else {
         return None;

@@ -51,6 +51,17 @@ const EXAMPLES: &[(&str, u8, Example)] = &[
         meet(run, pick(is_covered, "memory n2: 1mb", "memory n2: 64mb"));
         exit(run, 3000, SEGFAULT, json!({}));
     }),
+    ("asserted_disk_error", 1, |run, is_covered| {
+        meet(run, "disk n2: fsync-error");
+        reach_unreachable(run, pick(is_covered, SYNC_ERROR, "lost commits"));
+    }),
+    ("asserted_disk_error", 1, |run, is_covered| {
+        meet(
+            run,
+            pick(is_covered, "disk n2: fsync-error", "damage n2: wipe"),
+        );
+        reach_unreachable(run, SYNC_ERROR);
+    }),
     ("declared_fault", 3, |run, is_covered| {
         let stopping = "custom crash n2: may-stop";
         meet(run, pick(is_covered, stopping, "custom crash n2"));
@@ -191,6 +202,18 @@ fn exit(run: &mut Run, ms: u64, status: &str, mut keys: Value) {
         json!({ "time": ms * MS, "node": "n2", "pid": 7, "status": status, "log_tail": [] });
     (keys.as_object_mut().unwrap()).extend(common.as_object().unwrap().clone());
     run.record().deaths.push(parse(keys));
+}
+
+/// The details with which NATS reports a failed fsync.
+const SYNC_ERROR: &str = "sync msgs/1.blk: input/output error";
+
+/// Adds an `unreachable` assertion that n2 has reached, with `error` in its details.
+fn reach_unreachable(run: &mut Run, error: &str) {
+    let assertion = json!({
+        "type": "assertion", "assert_type": "reachability", "message": "cannot write",
+        "hit": true, "condition": false, "must_hit": false, "details": { "err": error },
+    });
+    run.emit(3000, assertion);
 }
 
 /// Replaces the run's fault, from 2 s to 6 s, by one that process 7 of n2 meets.
