@@ -28,7 +28,10 @@ tests! {
     sharded_mongodb_serves_all_its_workloads_together:
         Server(30) => assert_served("mongodb-sharded"),
     galera_serves_all_its_workloads_together: Server(30) => assert_served("galera"),
+    redis_recovers_from_a_failed_fsync_and_a_power_loss: Slow("takes half a minute"),
+    galera_recovers_from_a_shutdown_without_a_quorum: Slow("takes a minute"),
     patroni_serves_all_its_workloads_together: Server(30) => assert_served("patroni"),
+    patroni_recovers_from_a_start_while_etcd_has_no_leader: Slow("takes a minute"),
     rabbitmq_serves_its_workload: Server(30) => assert_served("rabbitmq"),
     rabbitmq_member_returns_after_an_interrupted_removal: Slow("takes a minute"),
     consul_serves_all_its_workloads_together: Server(30),
@@ -192,6 +195,53 @@ fn consul_serves_all_its_workloads_together() {
     if !existed && litter.exists() {
         fs::remove_dir(litter).unwrap();
     }
+}
+
+/// Runs `steps` on the built-in `system`, and asserts that it recovers once they are healed.
+fn assert_recovery(system: &str, nodes: u16, steps: &[&str]) {
+    let results = Results::new();
+    let steps = [steps, &["heal = 'all'", "wait = 'ok 30'"]].concat();
+    let settings = format!("nodes = {nodes}\nrate = 50\nworkload = 'set'");
+    let scenario = results.write_scenario(&settings, &steps);
+
+    let output = results.run(&[&scenario, "--target", system]);
+    if is_not_installed(system, &output) {
+        prerequisite::missing(system, &stderr(&output));
+    }
+    results.assert_validity("progress", "valid");
+}
+
+fn redis_recovers_from_a_failed_fsync_and_a_power_loss() {
+    prerequisite::fuse();
+    let steps = [
+        "inject = 'disk n1: fsync-error'",
+        "wait = '3s'",
+        "heal = 'all'",
+        "wait = 'ok 10'",
+        "wait = '2s'",
+        "inject = 'power-loss n1'",
+    ];
+    assert_recovery("redis", 3, &steps);
+}
+
+fn galera_recovers_from_a_shutdown_without_a_quorum() {
+    // n2 leaves before the others have evicted n1, so n3 loses the quorum.
+    let steps = [
+        "inject = 'isolate n1'",
+        "inject = 'restart n2'",
+        "wait = '8s'",
+    ];
+    assert_recovery("galera", 3, &steps);
+}
+
+fn patroni_recovers_from_a_start_while_etcd_has_no_leader() {
+    let steps = [
+        "inject = 'kill n5 n6'",
+        "wait = '3s'",
+        "inject = 'restart n2'",
+        "wait = '15s'",
+    ];
+    assert_recovery("patroni", 6, &steps);
 }
 
 fn rabbitmq_member_returns_after_an_interrupted_removal() {
