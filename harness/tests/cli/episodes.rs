@@ -70,7 +70,18 @@ fn finish_default_run(ms: u64) -> u64 {
         ..Behavior::default()
     };
     let (results, _) = simulated(behavior, &plan, 0);
-    assert_finished(&results);
+
+    // A slow theme may give up its last rounds, but it must still count.
+    if ms == 0 {
+        assert_finished(&results);
+    }
+    for played in episodes(&results) {
+        assert!(
+            played["counted"] != 0 || played["required"] == false,
+            "{played}"
+        );
+    }
+
     assert!(results.finding("episodes")["details"]["omitted_themes"]["mine"].is_string());
     assert!(!results.latest("episode.toml").exists());
     results.main_ms()

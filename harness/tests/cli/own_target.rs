@@ -16,7 +16,7 @@ tests! {
     server_with_its_own_user_works_below_a_private_directory: Cluster(3),
     server_with_its_own_user_starts_from_a_private_directory: Cluster(3),
     check_of_several_services_leaves_nothing_behind,
-    check_detects_faulty_clients_and_leaves_nothing_behind: SlowAlone("takes 30 s"),
+    check_detects_faulty_clients_and_keeps_only_their_logs: SlowAlone("takes 30 s"),
 }
 
 /// Returns a client for the starter's server that implements the protocol without `ordeal_client`,
@@ -250,7 +250,7 @@ const CLIENTS: [(&str, &str, i32, &str); 18] = [
     ),
 ];
 
-fn check_detects_faulty_clients_and_leaves_nothing_behind() {
+fn check_detects_faulty_clients_and_keeps_only_their_logs() {
     let mut failures = Vec::new();
     for batch in CLIENTS.chunks(4) {
         std::thread::scope(|scope| {
@@ -273,7 +273,14 @@ fn check_client((from, to, exit_code, value): (&str, &str, i32, &str)) -> Option
     // Clients run from the check's temporary directory, which is next to the target.
     let left = processes_of(starter.0.path());
     assert!(left.is_empty(), "{to} left {left:?}");
-    assert_eq!(starter.left(), [] as [PathBuf; 0], "{to}");
+
+    // A failed check keeps its logs, and says where.
+    let kept = starter.left();
+    assert_eq!(kept.len(), usize::from(exit_code != 0), "{to}: {kept:?}");
+    for directory in kept {
+        assert_contains(&message, &[directory.to_str().unwrap()]);
+    }
+
     let failure = message.lines().find(|line| line.starts_with("WRONG"));
     let failure = failure.filter(|_| exit_code == 1)?;
     // The client's own reason, in parentheses, depends on when the connection broke.
