@@ -9,6 +9,7 @@ tests! {
     every_example_runs_in_a_scenario,
     every_example_runs_in_a_theme,
     controls_run_in_a_scenario: Cluster(10),
+    deposed_leader_that_has_not_stepped_down_can_campaign: Cluster(8),
     aimed_write_reaches_a_restarted_node: Cluster(5),
     flood_sends_more_writes_than_a_node_has_clients,
     controls_run_in_a_theme: Cluster(10),
@@ -115,6 +116,26 @@ fn controls_run_in_a_scenario() {
         .rfind(|event| event["text"] == "write 2 at $old");
     let outcome = write.unwrap()["message"].as_str().unwrap();
     assert!(outcome.starts_with("0 ok"), "{outcome}");
+}
+
+fn deposed_leader_that_has_not_stepped_down_can_campaign() {
+    let steps = scenario(&[
+        "wait serves $all",
+        "let $old = $leader",
+        "hold the workload",
+        "inject isolate $old as cut",
+        "flood 100 at $old",
+        "wait leader is not $old",
+        "let $new = $leader",
+        "write 2 at $new",
+        "inject isolate $new",
+        "heal cut",
+        "campaign $old",
+        "heal all",
+        "resume the workload",
+    ]);
+    let results = run_on_bundled_node(&format!("node_flags = ['--check-quorum=off']\n{steps}"));
+    assert_eq!(results.finding("scenario")["validity"], "valid");
 }
 
 fn aimed_write_reaches_a_restarted_node() {

@@ -15,7 +15,7 @@ pub(super) use self::ballot::Ballot;
 use self::{
     candidacy::{Candidacy, pause_nodes},
     exchange::Exchange,
-    experience::Experience,
+    experience::{Experience, Method},
 };
 use super::{
     gates::close_gate,
@@ -101,17 +101,21 @@ impl<'a> Steering<'a> {
         let mut was_refused_before = false;
 
         loop {
-            if ballot.poll_state(testbed)?.has_won() {
+            let state = ballot.poll_state(testbed)?;
+            if state.has_won() {
                 return Ok(ElectionResult::Won);
             }
             if let Some(result) = self.result_after_timeout(testbed, ballot, start_ns) {
                 return Ok(result);
             }
 
-            let has_command = testbed.cluster().can_order_campaign(ballot.candidate);
-            let method = self.experience.choose_method(has_command, last_method);
-            let is_first = last_method.is_none();
-            Candidacy::new(testbed, ballot, &mut self.experience).start(method, is_first)?;
+            // A deposed leader that still claims to lead does not campaign. It must first learn of
+            // its successor from the messages that the exchange delivers.
+            let method = if state.claims_to_lead {
+                None
+            } else {
+                Some(self.start_campaign(testbed, ballot, last_method)?)
+            };
             let mut result = Exchange::new(testbed, ballot).run()?;
 
             // A split vote looks like a refusal. If the logs do not explain a refusal, it
@@ -122,7 +126,10 @@ impl<'a> Steering<'a> {
                 result = None;
             }
 
-            self.experience.note_attempt(method, result.is_some());
+            if let Some(method) = method {
+                self.experience.note_attempt(method, result.is_some());
+                last_method = Some(method);
+            }
             if let Some(result) = result {
                 return Ok(result);
             }
@@ -132,8 +139,21 @@ impl<'a> Steering<'a> {
             if let Some(node) = exited_participant(testbed, ballot) {
                 return Err(Break::Missed(format!("{node} has exited; see its log")));
             }
-            last_method = Some(method);
         }
+    }
+
+    /// Makes the candidate request votes by the method that follows `last_method`, and returns it.
+    fn start_campaign(
+        &mut self,
+        testbed: &mut Testbed<'_>,
+        ballot: &Ballot,
+        last_method: Option<Method>,
+    ) -> StepResult<Method> {
+        let has_command = testbed.cluster().can_order_campaign(ballot.candidate);
+        let method = self.experience.choose_method(has_command, last_method);
+        let is_first = last_method.is_none();
+        Candidacy::new(testbed, ballot, &mut self.experience).start(method, is_first)?;
+        Ok(method)
     }
 
     /// Returns the result of an election that began at `start_ns`, if it has had its time.

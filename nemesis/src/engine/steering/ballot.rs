@@ -97,6 +97,11 @@ impl Ballot {
         requests.map(Edge::reversed).collect()
     }
 
+    /// Returns the edges between the candidate and its voters, in both directions.
+    pub(super) fn exchange_edges(&self) -> BTreeSet<Edge> {
+        &self.request_edges() | &self.reply_edges()
+    }
+
     /// Returns the state of the election according to the latest statuses, which may be old.
     pub(super) fn last_state(&self, cluster: &dyn Cluster) -> ElectionState {
         let observed = cluster.observe_with_status();

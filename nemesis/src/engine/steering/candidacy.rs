@@ -46,11 +46,6 @@ impl<'c, 'a> Candidacy<'c, 'a> {
     /// Makes the candidate request votes by `method`, unless it needs no new campaign.
     pub(super) fn start(mut self, method: Method, is_first_attempt: bool) -> StepResult {
         let before = self.before;
-        // A deposed leader that still claims to lead does not campaign. It must first learn of its
-        // successor from the messages that the exchange delivers.
-        if before.claims_to_lead {
-            return Ok(());
-        }
 
         // If the candidate has held messages and is in the voters' term, it may already be
         // campaigning. Try those requests first, because a new campaign would skip that term.

@@ -47,6 +47,9 @@ impl<'e, 'a> Exchange<'e, 'a> {
     /// Delivers the candidate's messages and the voters' replies in turn. Returns `None` if they
     /// end without a decision.
     pub(super) fn run(mut self) -> StepResult<Option<ElectionResult>> {
+        // With no message to deliver, the attempt would end at once, and so would the next one.
+        self.await_held_message()?;
+
         let mut state = self.ballot.poll_state(self.testbed)?;
         for _ in 0..ROUND_TRIPS_MAX {
             if state.has_newer_term() {
@@ -69,9 +72,11 @@ impl<'e, 'a> Exchange<'e, 'a> {
                 return Ok(Some(ElectionResult::Won));
             }
 
-            if delivery.has_stale_term {
-                // A voter is in a later term, so the replies may have included its own request for
-                // votes. Discard the candidate's answer, which could elect that voter.
+            // If a voter is in a later term, the replies may have included its own request for
+            // votes. Discard the candidate's answer, which could elect that voter. A deposed leader
+            // that still claims to lead has granted no vote, and may need several round trips to
+            // reconnect before it learns of the later term.
+            if delivery.has_stale_term && !state.claims_to_lead {
                 let gates = self.testbed.cluster().require_gates()?;
                 gates.discard(&self.ballot.request_edges());
                 return Ok(is_last_chance.then_some(ElectionResult::Refused));
@@ -86,6 +91,14 @@ impl<'e, 'a> Exchange<'e, 'a> {
         }
         // The candidate has not won. If a voter replied to its request, that reply was a refusal.
         Ok(self.has_voter_replied.then_some(ElectionResult::Refused))
+    }
+
+    /// Waits until a message is held in either direction, for at most the time of a reply.
+    fn await_held_message(&mut self) -> StepResult {
+        let reply_time = self.testbed.timing.reply_time();
+        let edges = self.ballot.exchange_edges();
+        let is_held = |cluster: &dyn Cluster| cluster.messages_held(&edges) > 0;
+        self.testbed.poller.for_at_most(reply_time, is_held)
     }
 
     /// Delivers the candidate's messages, and waits for a reply, which stays held.
@@ -121,7 +134,7 @@ impl<'e, 'a> Exchange<'e, 'a> {
     fn deliver_replies(&mut self, may_be_votes: bool) -> StepResult<bool> {
         let reply_time = self.testbed.timing.reply_time();
         let poller = &mut self.testbed.poller;
-        let edges = &self.ballot.request_edges() | &self.ballot.reply_edges();
+        let edges = self.ballot.exchange_edges();
         let has_more = |cluster: &dyn Cluster| cluster.messages_held(&edges) > 0;
 
         let gates = poller.cluster().require_gates()?;
