@@ -70,6 +70,20 @@ pub(super) fn reports_defect(log: &str) -> bool {
     (0..log.lines.len()).any(|at| read(&log, at).is_some_and(|report| report.is_defect()))
 }
 
+/// Returns true if the last message of `log` belongs to the report of a failure that no process
+/// survives. After a later message, the report may be that of a child whose parent runs on.
+pub(super) fn ends_in_crash(log: &str) -> bool {
+    let plain = without_colors(log);
+    let log = Log::new(log, &plain, true);
+    let last_message = log.lines.iter().rposition(Line::is_message);
+    let report = last_message.and_then(|index| enclosing_report(&log, index));
+
+    // Rust and Java also report failures that end only one thread.
+    report.is_some_and(|report| {
+        report.is_fatal() && !report.is_uncaught_in_thread() && !rust::is_panic(&report.statement)
+    })
+}
+
 /// Returns true if the crash `message` reports an invalid access or a corrupted heap. A runtime
 /// that detects one exits or aborts, where another program would die of SIGSEGV.
 pub(super) fn is_memory_error(message: &str) -> bool {
@@ -241,7 +255,7 @@ fn enclosing_report(log: &Log<'_>, index: usize) -> Option<Report> {
     reports.find(|report| report.lines.contains(&index))
 }
 
-/// Formats `report` as one line: what failed, what followed, and in which function.
+/// Formats `report` as one line: the failure, its sequel, and the failing function.
 fn message(report: &Report, sequel: &Sequel) -> String {
     // Out-of-memory errors name no function, because any allocation can be the one that fails.
     let function = failing_function(&report.statement, &report.functions)
@@ -347,6 +361,13 @@ mod tests {
                 prop_assert!(!message.contains('\n'));
             }
         }
+    }
+
+    #[test]
+    fn only_a_report_that_no_process_survives_shows_a_crash_in_progress() {
+        let names = samples().into_iter().filter(|(_, log)| ends_in_crash(log));
+        let names = Vec::from_iter(names.map(|(name, _)| name));
+        insta::assert_snapshot!(names.join("\n"));
     }
 
     #[test]

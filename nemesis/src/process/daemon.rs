@@ -1,6 +1,6 @@
 //! Notices the crash of a server that has detached itself from the process that started it.
 //!
-//! Another process reaps such a daemon, and the status of the node's root says nothing about it.
+//! Another process reaps such a daemon, and the status of the node's root is unrelated to it.
 
 use std::{
     os::{fd::OwnedFd, unix::process::ExitStatusExt},

@@ -11,6 +11,9 @@ const ABORT_SIGNALS: [i32; 4] = [libc::SIGABRT, libc::SIGBUS, libc::SIGILL, libc
 /// The signals that report an invalid operation of the program.
 const FAULT_SIGNALS: [i32; 3] = [libc::SIGSEGV, libc::SIGFPE, libc::SIGSYS];
 
+/// The remark in the status of a process that a requested signal ended while it was crashing.
+pub(super) const WHILE_CRASHING: &str = ", while it reported a crash";
+
 /// The exit status of a process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Ending {
@@ -18,7 +21,7 @@ pub enum Ending {
     Code(i32),
     /// This signal terminated it. The number is 0 if it is not known.
     Signal(i32),
-    /// The backend reported neither.
+    /// The backend reported neither, or a requested signal interrupted the process's own exit.
     Unknown,
 }
 
@@ -30,6 +33,7 @@ impl Ending {
 
     fn from_stored(status: &str) -> Self {
         match status.split_once(": ") {
+            _ if status.contains(WHILE_CRASHING) => Self::Unknown,
             Some(("signal", rest)) => Self::Signal(leading_number(rest).unwrap_or_default()),
             Some(("exit status", rest)) => leading_number(rest).map_or(Self::Unknown, Self::Code),
             _ => Self::Unknown,

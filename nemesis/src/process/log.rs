@@ -43,6 +43,12 @@ pub(super) fn reports_defect(path: &Path, from: u64) -> bool {
     crash_message::reports_defect(&read_past_traces(path, from))
 }
 
+/// Returns true if the output from byte offset `from` on ends in the report of a failure that no
+/// process survives.
+pub(super) fn ends_in_crash(path: &Path, from: u64) -> bool {
+    crash_message::ends_in_crash(&read_past_traces(path, from))
+}
+
 /// Returns the last allocation failure written at or after byte offset `from`, if any. Allocators
 /// may print many lines of statistics after it.
 pub(super) fn allocation_failure(path: &Path, from: u64) -> Option<String> {

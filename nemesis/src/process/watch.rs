@@ -20,6 +20,7 @@ use rustix::process::{Signal, WaitId, WaitIdOptions, waitid};
 use super::{
     ProcessError, UnexpectedExit,
     daemon::Daemon,
+    ending::WHILE_CRASHING,
     log,
     supervisor::{ExitRequest, LiveProcess, ProcessState, SIGNAL_DEADLINE, Supervisor},
 };
@@ -81,21 +82,27 @@ impl Supervisor {
         let pid = tree.number();
         let daemonized = saw_daemon || (*had_others && root_status.success());
         let ended = status(tree, WaitIdOptions::empty());
+        // A daemon's root exited before any request, so its status is unrelated to the request.
+        let was_requested =
+            is_as_requested(*exit_request, ended) || (daemonized && exit_request.is_some());
+        // Printing a stack trace takes time, so the requested signal can arrive during a crash.
+        let was_crashing = was_requested
+            && ended.signal().is_some()
+            && log::ends_in_crash(&self.command.log, *log_from);
         let status = match daemon.crash {
             Some(crash) => format!("{crash}, in the background"),
+            None if was_crashing => format!("{ended}{WHILE_CRASHING}"),
             None if daemonized => format!("{ended}, and its background processes exited later"),
             None => ended.to_string(),
         };
 
-        // A daemon's root exited before any request, so its status says nothing about the request.
-        let was_requested =
-            is_as_requested(*exit_request, ended) || (daemonized && exit_request.is_some());
         // The last allocation failure under an injected memory limit, which may explain the exit.
         let refusal = limits
             .as_ref()
             .and_then(|limits| self.allocation_failure(limits));
         // A handler or a wrapper may turn a crash during the shutdown into an orderly exit code.
         let has_failed = daemon.crash.is_some()
+            || was_crashing
             || log_at_stop.is_some_and(|from| log::reports_defect(&self.command.log, from));
         let exit = (!was_requested || has_failed).then(|| UnexpectedExit {
             node: self.node,

@@ -36,6 +36,8 @@ pub(crate) fn cases() -> Vec<Case> {
         Inside stop_kills_a_process_that_ignores_sigterm,
         Inside unexpected_exit_is_reported_with_its_panic,
         Inside crash_during_stop_is_an_unexpected_exit,
+        Inside kill_during_the_report_of_a_crash_does_not_hide_it,
+        Inside kill_after_a_survived_report_is_expected,
         Inside faults_reach_detached_descendants,
         Inside faults_work_after_the_main_thread_exits,
         Inside wrapped_server_gets_exactly_one_sigterm,
@@ -61,6 +63,8 @@ pub(crate) fn cases() -> Vec<Case> {
         Program ignores_sigterm,
         Program panics,
         Program aborts_on_sigterm,
+        Program reports_a_crash_slowly,
+        Program survives_the_crash_of_a_child,
         Program works,
         Program loses_its_main_thread,
         Program counts_sigterms,
@@ -109,6 +113,22 @@ fn aborts_on_sigterm(_: &[String]) {
 fn panics(_: &[String]) {
     println!("about to fail");
     panic!("the log is corrupt");
+}
+
+/// The beginning of the report of a panic in Go.
+const GO_PANIC: &str =
+    "panic: the log is corrupt\n\ngoroutine 1 [running]:\nmain.apply()\n\t./main.go:7";
+
+fn reports_a_crash_slowly(_: &[String]) {
+    println!("ready\n{GO_PANIC}");
+    loop {
+        std::thread::park();
+    }
+}
+
+fn survives_the_crash_of_a_child(args: &[String]) {
+    println!("{GO_PANIC}");
+    sleeps(args);
 }
 
 fn works(_: &[String]) {
@@ -223,6 +243,31 @@ fn crash_during_stop_is_an_unexpected_exit(sandbox: &Sandbox) {
     matched!(error, ProcessError::State { node: N1, .. });
     let status = node.await_exit().status;
     assert!(status.starts_with("signal: 6 (SIGABRT)"), "{status}");
+}
+
+fn kill_during_the_report_of_a_crash_does_not_hide_it(sandbox: &Sandbox) {
+    let node = Single::new(sandbox, &case("reports_a_crash_slowly"));
+    node.start();
+    node.await_count("main.go:7", 1);
+    let error = node.processes.kill(N1).unwrap_err();
+    matched!(error, ProcessError::State { node: N1, .. });
+
+    let exit = node.await_exit();
+    assert_eq!(
+        exit.status,
+        "signal: 9 (SIGKILL), while it reported a crash"
+    );
+    let message = exit.exit_message();
+    assert_eq!(message, Some("panic: the log is corrupt [in main.apply]"));
+    // A disk fault excuses this exit, as it would if the process had finished its report.
+    assert!(exit.is_self_terminated());
+}
+
+fn kill_after_a_survived_report_is_expected(sandbox: &Sandbox) {
+    let node = Single::new(sandbox, &case("survives_the_crash_of_a_child"));
+    node.start();
+    node.processes.kill(N1).unwrap();
+    node.assert_no_deaths();
 }
 
 fn faults_reach_detached_descendants(sandbox: &Sandbox) {

@@ -29,9 +29,12 @@ pub(super) fn read(log: &Log<'_>, at: usize) -> Option<Report> {
     if !is_start(log.text(at)) {
         return None;
     }
-    let (mut statement, end) = log.statement(at, 0);
-    if statement.starts_with("fatal error: ") && log.text(end).starts_with("[signal SIGSEGV") {
-        statement += BY_INVALID_ACCESS;
+    let (mut statement, mut end) = log.statement(at, 0);
+    if let Some(signal) = log.text(end).strip_prefix("[signal ") {
+        if statement.starts_with("fatal error: ") && signal.starts_with("SIGSEGV") {
+            statement += BY_INVALID_ACCESS;
+        }
+        end += 1;
     }
     Some(Report::fatal(statement, first_goroutine(log, end), at..end))
 }

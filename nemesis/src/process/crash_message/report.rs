@@ -47,11 +47,19 @@ impl Report {
     pub(super) fn is_defect(&self) -> bool {
         // An uncaught Java exception ends only its own thread. That is normal for a thread that a
         // shutdown interrupts, so only the classes that indicate a bug count.
-        if self.statement.starts_with("Exception in thread") {
+        if self.is_uncaught_in_thread() {
             return self.is_programming_error();
         }
-        let is_fatal = matches!(self.fatality, Fatality::Certain | Fatality::Abort);
-        is_fatal || self.statement.contains("AssertionError")
+        self.is_fatal() || self.statement.contains("AssertionError")
+    }
+
+    pub(super) fn is_fatal(&self) -> bool {
+        matches!(self.fatality, Fatality::Certain | Fatality::Abort)
+    }
+
+    /// Returns true if the report is of an exception that a Java thread did not catch.
+    pub(super) fn is_uncaught_in_thread(&self) -> bool {
+        self.statement.starts_with("Exception in thread")
     }
 
     pub(super) fn is_programming_error(&self) -> bool {

@@ -1,7 +1,7 @@
-//! Adds to the message of a Rust panic what followed it, and reads that again.
+//! Appends the sequel of a Rust panic to its message, and parses that again.
 //!
 //! A panic ends only its own thread. Other threads may then panic because of it, or the process may
-//! run on and end for another reason. A message says both after the panic's own statement:
+//! run on and end for another reason. A message states both after the panic's own statement:
 //!
 //! ```text
 //!   FIRST PANIC[; then LAST PANIC][; the process ran on] [in FUNCTION]
@@ -20,7 +20,7 @@ use super::{
 const THEN: &str = "; then ";
 const RAN_ON: &str = "; the process ran on";
 
-/// What followed the failure that a message states.
+/// The events that followed the failure in a message.
 #[derive(Default)]
 pub(super) struct Sequel {
     /// The statement of the last panic that resulted from the failure.
@@ -45,7 +45,7 @@ impl Sequel {
 /// The parts of a crash message by which the crash is identified.
 #[derive(Debug)]
 pub struct CrashIdentity {
-    /// What failed first, and in which function. Its consequences can differ between runs.
+    /// The first failure, and its function. Its consequences can differ between runs.
     pub failure: String,
     /// Whether the failure is a Rust panic, which can end a process only by an exit or an abort.
     pub is_panic: bool,
