@@ -379,7 +379,7 @@ fn membership_change(symptom: Symptom<'_>, _: Circumstances<'_>) -> Option<Groun
     (is_expected && exit.death.panic.is_none()).then_some(Ground::Plain)
 }
 
-/// Applies to a process that ended itself after it had asked in its log to be restarted.
+/// Applies to a process that ended itself after it had requested a restart in its log.
 fn requested_restart(symptom: Symptom<'_>, _: Circumstances<'_>) -> Option<Ground> {
     let Symptom::Exit(exit) = symptom else {
         return None;

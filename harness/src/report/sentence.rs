@@ -33,7 +33,7 @@ pub(super) fn title(exit: Exit) -> &'static str {
 /// Returns the phrase that follows the [`title`] of a run.
 pub(super) fn headline(verdict: &Verdict) -> String {
     let has_failed = |check: Check| failed(&verdict.progress).any(|found| check.produced(found));
-    // If the run was cut short, the headline says which part of the plan was tested.
+    // If the run was cut short, the headline names the part of the plan that was tested.
     let share = verdict.share();
     let scope = share.map_or_else(String::new, |share| format!(" in {share}"));
     let reason = match verdict.status() {

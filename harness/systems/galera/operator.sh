@@ -1,5 +1,5 @@
 #!/bin/sh
-# operator.sh DATADIR SHARED HOST NODES   resets the quorum when Galera's manual asks an operator to
+# operator.sh DATADIR SHARED HOST NODES   resets the quorum, as Galera's manual requires of an operator
 #
 # Galera restores a lost primary component once all of its members are back. A member that was shut
 # down in order returns under a new identity, because it has deleted gvwstate.dat, so the others

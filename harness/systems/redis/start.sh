@@ -2,7 +2,7 @@
 # start.sh DATA COMMAND…   repairs the append-only file if necessary, and starts the server
 #
 # A failed fsync and a later power loss leave zeros in that file. Redis then refuses to start, and
-# tells the operator to cut the file off there. The client stores no zero bytes.
+# instructs the operator to cut the file off there. The client stores no zero bytes.
 set -eu
 files=$1/appendonlydir
 shift

@@ -274,7 +274,7 @@ fn check_client((from, to, exit_code, value): (&str, &str, i32, &str)) -> Option
     let left = processes_of(starter.0.path());
     assert!(left.is_empty(), "{to} left {left:?}");
 
-    // A failed check keeps its logs, and says where.
+    // A failed check keeps its logs, and prints their location.
     let kept = starter.left();
     assert_eq!(kept.len(), usize::from(exit_code != 0), "{to}: {kept:?}");
     for directory in kept {

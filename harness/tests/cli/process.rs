@@ -163,8 +163,8 @@ fn sidecar_that_crashes_during_a_stop_fails_the_node() {
     assert_contains(&stdout(&output), &["sidecar exited unexpectedly"]);
 }
 
-/// Launches a node whose sidecar runs `on_stop` at its stop signal. The sidecar asks the launcher
-/// to stop once both processes have installed their handlers.
+/// Launches a node whose sidecar runs `on_stop` at its stop signal. The sidecar stops the launcher
+/// once both processes have installed their handlers.
 fn stop_with_sidecar(on_stop: &str) -> std::process::Output {
     let home = tempfile::tempdir().unwrap();
     let main = "trap 'sleep 0.5; echo main; exit' TERM; touch up; while :; do sleep 0.1; done";

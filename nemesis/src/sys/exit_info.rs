@@ -20,7 +20,7 @@ const REAP_TIMEOUT: Timespec = Timespec {
 /// Returns the status of the process behind `pidfd`, which has exited. Returns `None` before Linux
 /// 6.15, and if its parent does not reap it.
 pub(crate) fn reaped_status(pidfd: &OwnedFd) -> Option<ExitStatus> {
-    // A kernel that lacks the request may also never report the reaping, so ask before waiting.
+    // A kernel that lacks the request may also never report the reaping, so try it before waiting.
     if let Some(status) = request_status(pidfd).ok()? {
         return Some(status);
     }

@@ -55,7 +55,7 @@ pub(super) fn finding(service: &ServiceCoverage<'_>) -> Option<Finding> {
     Some(Check::CutShort.finding(validity, &facts))
 }
 
-/// Returns what kept the run from injecting a part of its faults, if anything did.
+/// Returns the reason for which the run did not inject all of its faults, if it has one.
 pub(super) fn cutoff(evidence: &Evidence) -> Option<Cutoff> {
     let plan = &evidence.plan;
     let record = &evidence.record;

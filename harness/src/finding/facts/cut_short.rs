@@ -17,7 +17,7 @@ pub(crate) struct CutShort {
     pub(crate) operations: Option<Tested>,
 }
 
-/// What ended the main phase.
+/// The reason for which the main phase ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Cutoff {

@@ -253,7 +253,7 @@ fn has_pidfd_of(pid: u32) -> bool {
     })
 }
 
-/// Returns true if the kernel tells the holder of a pidfd how that process has ended.
+/// Returns true if the kernel reports the exit status of a process to the holder of its pidfd.
 fn keeps_exit_statuses() -> bool {
     let release = fs::read_to_string("/proc/sys/kernel/osrelease").unwrap();
     let numbers = release.split(['.', '-']).take(2);
