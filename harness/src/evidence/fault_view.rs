@@ -4,7 +4,9 @@ use crate::evidence::RunRecord;
 use crate::finding::facts::LostFiles;
 use crate::output::node_names::NodeNames;
 use ordeal_checker::history::Time;
-use ordeal_nemesis::internal::{ActionSpec, Confirmation, FaultEffect, FaultReport, FaultSpec};
+use ordeal_nemesis::internal::{
+    ActionSpec, Confirmation, FaultEffect, FaultReport, FaultSpec, Trigger,
+};
 use ordeal_nemesis::proof::Lost;
 use ordeal_nemesis::{Edge, Endpoint, Node, Packets, Scope, Shape, Targets};
 use std::collections::BTreeSet;
@@ -157,6 +159,13 @@ impl FaultView {
         self
     }
 
+    /// Returns false if the fault is known to have left its nodes alone. A fault that missed its
+    /// crash point has no effect, but may have restarted them in order to reach that point.
+    pub(crate) fn may_have_disturbed(&self) -> bool {
+        let has_point = matches!(self.what.trigger, Some(Trigger::Point(_)));
+        self.status != FaultStatus::NoEffect || (has_point && self.installed.is_some())
+    }
+
     /// Returns the interval in which the fault was active. An unhealed fault lasts until `end`.
     pub(crate) fn window(&self, end: Time) -> Option<TimeInterval> {
         let installed = self.installed?;
@@ -293,6 +302,20 @@ mod tests {
             let fault = FaultView::sample(what, nodes, (Time(2), Time(2)));
             assert_eq!(fault.label(), label);
         }
+    }
+
+    #[test]
+    fn restart_for_a_missed_crash_point_disturbs_its_node() {
+        let without_effect = |what| FaultView {
+            status: FaultStatus::NoEffect,
+            ..FaultView::sample(what, &["n1"], (Time(2), Time(5)))
+        };
+        assert!(!without_effect("isolate n1").may_have_disturbed());
+
+        let mut missed = without_effect("kill n1 at new-point");
+        assert!(missed.may_have_disturbed());
+        missed.installed = None;
+        assert!(!missed.may_have_disturbed());
     }
 
     #[test]

@@ -8,7 +8,7 @@ use super::Course;
 use super::damage::Damage;
 use super::scene::{Effect, Scene};
 use super::witnesses::{Witness, Witnesses};
-use crate::evidence::fault_view::{FaultStatus, FaultView, TimeInterval};
+use crate::evidence::fault_view::{FaultView, TimeInterval};
 use crate::finding::facts::{Cause, Incident, Link, Window};
 use ordeal_checker::history::Time;
 use ordeal_nemesis::Shape;
@@ -28,7 +28,7 @@ pub(super) fn candidates(window: Window, witnesses: &Witnesses, course: &Course<
         start <= window.to && recoveries.fold(healed, Time::max) >= window.from
     };
 
-    let effective = (course.faults.iter()).filter(|fault| fault.status != FaultStatus::NoEffect);
+    let effective = (course.faults.iter()).filter(|fault| fault.may_have_disturbed());
     effective.filter(is_in_effect).map(|it| it.id).collect()
 }
 
