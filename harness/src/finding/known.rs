@@ -290,11 +290,6 @@ impl KnownEntry {
         if let Some(role) = &self.answered_by {
             text += &format!(" that a {role} answered");
         }
-        match self.cut_off {
-            Some(true) => text += " with an answer of a cut-off node",
-            Some(false) => text += " without an answer of a cut-off node",
-            None => {}
-        }
         if !self.workload.is_empty() {
             text += &format!(" in {}", self.workload.join(" or "));
         }
@@ -303,6 +298,11 @@ impl KnownEntry {
         }
         if let Some(pattern) = &self.log {
             text += &format!(" near a log line that matches {pattern:?}");
+        }
+        match self.cut_off {
+            Some(true) => text += " in which a cut-off node answered",
+            Some(false) => text += " in which no cut-off node answered",
+            None => {}
         }
         text
     }
