@@ -100,7 +100,7 @@ impl User {
             "plan.toml",
             &read(source("../results/libraries/before.toml")),
         );
-        let known = read(source("../results/libraries/known/etcd-failed-fsync.toml"));
+        let known = read(source("../results/libraries/known/etcd.toml"));
         self.write(&format!("{directory}/known.toml"), &known);
         let mut confirmed = BTreeSet::new();
         for seed in 1..=3 {
