@@ -527,8 +527,9 @@ func (b ordealBallot) describe(line ordealLine) ordealLine {
 
 type ordealStable struct {
 	raft.StableStore
-	m        *ordealMember
-	voteTerm uint64 // of the vote that the main thread is writing
+	m         *ordealMember
+	voteTerm  uint64     // of the vote that the main thread is writing
+	termOrder sync.Mutex // held from the write of a term until its save has a number
 }
 
 func (s *ordealStable) SetUint64(key []byte, value uint64) error {
@@ -536,16 +537,33 @@ func (s *ordealStable) SetUint64(key []byte, value uint64) error {
 		return s.StableStore.SetUint64(key, value)
 	}
 
+	if string(key) == ordealTermKey {
+		return s.setTerm(value)
+	}
+
 	err := s.StableStore.SetUint64(key, value)
 	switch name := string(key); {
-	case name == ordealTermKey && err == nil: // The library panics if this write fails.
-		s.m.reportSave(func(ballot *ordealBallot) { ballot.term = value })
 	case name == ordealVoteTermKey && err == nil:
 		s.voteTerm = value
 	case name == ordealVoteTermKey:
 		s.m.rereadVote()
 	}
 	return err
+}
+
+// setTerm stores and reports a term. The main thread and the threads that handle heartbeats all do
+// that, and numbers in another order than their writes would look like a term that fell.
+func (s *ordealStable) setTerm(term uint64) error {
+	s.termOrder.Lock()
+	if err := s.StableStore.SetUint64([]byte(ordealTermKey), term); err != nil {
+		s.termOrder.Unlock()
+		return err // The library panics.
+	}
+	saved := s.m.numberSave(func(ballot *ordealBallot) { ballot.term = term })
+	s.termOrder.Unlock()
+
+	s.m.reportSave(saved)
+	return nil
 }
 
 func (s *ordealStable) Set(key, value []byte) error {
@@ -559,24 +577,27 @@ func (s *ordealStable) Set(key, value []byte) error {
 	}
 
 	candidate := s.m.candidateName(value)
-	s.m.reportSave(func(ballot *ordealBallot) {
+	saved := s.m.numberSave(func(ballot *ordealBallot) {
 		ballot.voteTerm, ballot.candidate, ballot.inDoubt = s.voteTerm, candidate, false
 	})
+	s.m.reportSave(saved)
 	if candidate == string(s.m.id) {
 		s.m.campaignTerm.raise(s.voteTerm)
 	}
 	return nil
 }
 
-// reportSave applies a completed write to the ballot, and reports the result. The main thread and
-// the threads that handle heartbeats all write, so the saves are numbered.
-func (m *ordealMember) reportSave(change func(*ordealBallot)) {
+// numberSave applies a completed write to the ballot, and returns the result. Several threads write,
+// and their reports can overtake each other, so the saves are numbered.
+func (m *ordealMember) numberSave(change func(*ordealBallot)) ordealBallot {
 	m.mutex.Lock()
+	defer m.mutex.Unlock()
 	change(&m.ballot)
 	m.ballot.sequence++
-	ballot := m.ballot
-	m.mutex.Unlock()
+	return m.ballot
+}
 
+func (m *ordealMember) reportSave(ballot ordealBallot) {
 	m.report(ballot.describe(m.event("save")).number("seq", ballot.sequence))
 	m.savedTerm.raise(ballot.term)
 }
@@ -1130,7 +1151,7 @@ func (m *ordealMember) reportVote(term uint64, request *raft.RequestVoteRequest)
 	inDoubt := m.ballot.inDoubt
 	m.mutex.Unlock()
 	if inDoubt {
-		m.reportSave(func(*ordealBallot) {})
+		m.reportSave(m.numberSave(func(*ordealBallot) {}))
 	}
 
 	line := m.event("vote").number("term", term).text("to", m.candidateName(request.Candidate))
