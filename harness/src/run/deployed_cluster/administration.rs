@@ -281,10 +281,9 @@ impl Admin for Administration {
             return false;
         }
 
-        // The node obeyed a removal that was never committed. It is still a voter, so it restarts
-        // with its data.
-        self.roster
-            .set(member, Some(Standing::Starting(Instant::now())));
+        // The node obeyed a removal that no leader has shown as committed, so it restarts with its
+        // data. If the removal turns out to be committed, a kept node still returns empty.
+        self.roster.keep(member);
         self.nodes.start(member).is_ok()
     }
 

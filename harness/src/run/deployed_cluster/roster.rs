@@ -2,7 +2,8 @@
 //!
 //! ```text
 //!   member ──remove──▶ Outside ──add──▶ Added ──leader lists it──▶ Starting ──responds──▶ member
-//!                       └──still a voter after healing──▶ Kept
+//!                       │                 ▲ add
+//!                       └─still a voter─▶ Kept
 //! ```
 
 use crate::evidence::Transition;
@@ -20,7 +21,8 @@ use std::time::Instant;
 pub(super) enum Standing {
     /// A node that has never been a member (a spare), or one that may have been removed.
     Outside,
-    /// A member whose removal was never committed. It may still obey the request and exit cleanly.
+    /// A member whose removal has not been seen to commit. It may still obey the request and exit
+    /// cleanly.
     Kept,
     /// The leader may have accepted the node, which has not been started yet.
     Added,
@@ -78,7 +80,7 @@ impl Roster {
     /// Returns true if the removal of `node` has been committed, so that it must return empty.
     pub(super) fn is_removed(&self, node: Node) -> bool {
         let omits_node = |voters: &BTreeSet<Node>| !voters.contains(&node);
-        self.get(node) == Some(Standing::Outside)
+        matches!(self.get(node), Some(Standing::Outside | Standing::Kept))
             && self.voters.lock().as_ref().is_some_and(omits_node)
     }
 
@@ -166,6 +168,23 @@ mod tests {
 
         roster.record_voters(&Node::first(3).collect());
         assert!(!roster.is_removed(Node(1)));
+    }
+
+    #[test]
+    fn kept_node_returns_empty_if_its_removal_was_committed_after_all() {
+        let node = Node(1);
+        let roster = Roster::new(Arc::new(ClusterView::new(3)));
+        roster.record_voters(&Node::first(3).collect());
+        roster.set(node, Some(Standing::Outside));
+        roster.keep(node);
+        assert!(!roster.is_removed(node));
+
+        let voters = BTreeSet::from([Node(2), Node(3)]);
+        roster.record_voters(&voters);
+        assert!(roster.is_removed(node));
+        let addition = AdminCommand::AddLearner(node);
+        let changes = transitions(&addition, &voters, |node| roster.get(node));
+        assert_eq!(changes, [(node, Standing::Added)]);
     }
 
     #[test]
