@@ -188,7 +188,8 @@ impl Display for Fact {
             ),
             Fact::OldTermCommitted { term, entry } => write!(
                 f,
-                "committed {entry} in term {term}, before a quorum had an entry of that term"
+                "committed {entry} in term {term}, before a quorum had acknowledged an entry of \
+                 that term"
             ),
             Fact::TooFewAcks {
                 term,
