@@ -12,7 +12,7 @@
 //! or `None`. An `Excused` failure leaves the run valid, and an `Undecided` one makes it unknown.
 
 use super::symptom::{Silence, Symptom};
-use crate::evidence::{Evidence, NodeDeath, Transition};
+use crate::evidence::{Evidence, NodeDeath};
 use crate::finding::axis::Axis;
 use crate::finding::facts::Effect::{self, Excused, Undecided};
 use crate::finding::facts::{
@@ -371,12 +371,8 @@ fn membership_change(symptom: Symptom<'_>, _: Circumstances<'_>) -> Option<Groun
         return None;
     };
 
-    let ending = Ending::of(&exit.death);
-    let is_expected = match exit.transition? {
-        Transition::Leaving | Transition::Joining => ending.is_exit(),
-        Transition::Kept => ending == Ending::Code(0),
-    };
-    (is_expected && exit.death.panic.is_none()).then_some(Ground::Plain)
+    let is_expected = exit.transition?.explains(&exit.death);
+    is_expected.then_some(Ground::Plain)
 }
 
 /// Applies to a process that ended itself after it had requested a restart in its log.

@@ -19,6 +19,7 @@ use ordeal_checker::history::Time;
 use ordeal_nemesis::internal::EpisodeRecord;
 use ordeal_nemesis::internal::{CrashPoint, Denial, FaultReport, Halt};
 use ordeal_nemesis::process::UnexpectedExit;
+use ordeal_nemesis::process::internal::Ending;
 use ordeal_workloads::WorkloadName;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -218,10 +219,22 @@ impl NodeDeath {
 pub(crate) enum Transition {
     /// It may have been removed.
     Leaving,
-    /// Its removal was requested, but it is still a member.
+    /// Its process was asked to leave, but it is still a member.
     Kept,
     /// It was added, and has not responded since.
     Joining,
+}
+
+impl Transition {
+    /// Returns true if a correct server may end with `exit` in this situation.
+    pub(crate) fn explains(self, exit: &UnexpectedExit) -> bool {
+        let ending = Ending::of(exit);
+        let is_orderly = match self {
+            Self::Leaving | Self::Joining => ending.is_exit(),
+            Self::Kept => ending == Ending::Code(0),
+        };
+        is_orderly && exit.panic.is_none()
+    }
 }
 
 /// A node's last status report and the end of its log, which describe a node that did not recover.

@@ -4,11 +4,14 @@
 use crate::script::{LIGHT, assert_contains, assert_error, assert_exit, script};
 use crate::{Array, Results, copy_files, edit, prerequisite, stdout};
 use serde_json::Value;
+use std::process::Output;
 
 tests! {
     admin_commands_take_effect_on_the_nodes: Cluster(10),
     member_that_left_without_being_removed_is_restarted: Cluster(7) => assert_restarted(0),
     member_that_leaves_during_the_recovery_is_restarted: Cluster(14) => assert_restarted(10),
+    member_that_left_with_an_error_is_restarted: Cluster(7),
+    exit_of_a_restarted_member_is_a_crash: Cluster(7),
     removed_members_return_without_their_data: Cluster(7),
     panic_of_a_leaving_member_is_a_crash: Cluster(7),
     panic_of_a_joining_member_is_a_crash: Cluster(7),
@@ -165,8 +168,8 @@ fn removed_members_return_without_their_data() {
     }
 }
 
-/// Runs `fault` on a copy of `tests/leaving` with `changes`, and asserts that `node` has crashed.
-fn assert_panics(fault: &str, changes: &[(&str, &str)], node: &str) {
+/// Runs `fault` on a copy of `tests/leaving` with `changes`.
+fn run_on_changed_target(fault: &str, changes: &[(&str, &str)]) -> (Results, Output) {
     prerequisite::python();
     let results = Results::new();
     let target = results.at("target");
@@ -180,6 +183,36 @@ fn assert_panics(fault: &str, changes: &[(&str, &str)], node: &str) {
         "{LIGHT}\nnodes = 3\ntime = '3s'\nfault = [{fault}]"
     ));
     let output = results.run(&[&plan, "--target", target.to_str().unwrap()]);
+    (results, output)
+}
+
+fn member_that_left_with_an_error_is_restarted() {
+    let fails_afterward = r#"command = ["sh", "-c", '"$@"; exit 1', "sh", "#;
+    let changes = [("command = [", fails_afterward)];
+    let (results, output) = run_on_changed_target("propose n1: remove n3", &changes);
+
+    // The run is undecided, because its only fault is never confirmed.
+    assert_exit(&output, 2);
+    results.assert_validity("progress", "valid");
+    let log = results.read("nodes/n3/log.txt");
+    assert_eq!(words_after(&log, "has_data="), ["False", "True"], "{log}");
+}
+
+fn exit_of_a_restarted_member_is_a_crash() {
+    // Only the first process is asked to leave. The second one exits with 0 for no reason.
+    let quits_if_restarted = r#"command = ["sh", "-c", 'test -e "$3/marker" || exec "$@"', "sh", "#;
+    let changes = [("command = [", quits_if_restarted)];
+    let (results, output) = run_on_changed_target("propose n1: remove n3", &changes);
+
+    assert_exit(&output, 3);
+    let finding = &results.verdict()["findings"][0];
+    assert_eq!(finding["kind"], "crash", "{finding}");
+    assert_contains(&stdout(&output), &["n3 exited unexpectedly"]);
+}
+
+/// Runs `fault` on a copy of `tests/leaving` with `changes`, and asserts that `node` has crashed.
+fn assert_panics(fault: &str, changes: &[(&str, &str)], node: &str) {
+    let (results, output) = run_on_changed_target(fault, changes);
 
     assert_exit(&output, 3);
     let finding = &results.verdict()["findings"][0];

@@ -41,7 +41,8 @@ pub trait Admin: Send + Sync {
         false
     }
 
-    /// Notes that the leader lists `member` as a voter after the original members were restored.
+    /// Notes that the leader lists `member` as a voter after the original members were restored,
+    /// and restarts it if it has left.
     #[doc(hidden)]
     fn confirm_voter(&self, _member: Node) {}
 }

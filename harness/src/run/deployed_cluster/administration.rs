@@ -5,11 +5,11 @@
 //! [`Roster`] tracks the [`Standing`] of each node that is leaving or joining.
 
 use super::nodes::Nodes;
-use super::roster::{Roster, Standing, has_left, transitions};
+use super::roster::{Roster, Standing, transitions};
+use crate::evidence::Transition;
 use crate::target::parts::{Task, TaskError};
 use ordeal_nemesis::Node;
 use ordeal_nemesis::backend::{Admin, AdminCommand, AdminCommandKind, AdminError, NodeStatus};
-use ordeal_nemesis::process::internal::Ending;
 use ordeal_nemesis::process::{Lifecycle, State};
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
@@ -108,7 +108,7 @@ impl Administration {
             // Start a node that has just been added, and restart one that exited before it
             // responded.
             let since = match self.roster.get(node) {
-                None | Some(Standing::Outside | Standing::Kept) => continue,
+                None | Some(Standing::Outside | Standing::Kept { .. }) => continue,
                 Some(Standing::Added) => {
                     self.nodes.join(node, members.clone())?;
                     Instant::now()
@@ -277,20 +277,26 @@ impl Admin for Administration {
         let State::Died(exit) = self.nodes.state(member) else {
             return false;
         };
-        if self.roster.is_removed(member) || !has_left(self.roster.get(member), Ending::of(&exit)) {
-            return false;
-        }
 
-        // The node obeyed a removal that no leader has shown as committed, so it restarts with its
-        // data. If the removal turns out to be committed, a kept node still returns empty.
-        self.roster.keep(member);
-        self.nodes.start(member).is_ok()
+        // A node that obeyed a removal which no leader has shown as committed restarts with its
+        // data. It keeps its standing, so it still returns empty if the removal was committed.
+        let has_left = match self.roster.transition(member, exit.pid) {
+            Some(asked @ (Transition::Leaving | Transition::Kept)) => asked.explains(&exit),
+            Some(Transition::Joining) | None => false,
+        };
+        has_left && !self.roster.is_removed(member) && self.nodes.start(member).is_ok()
     }
 
     fn confirm_voter(&self, member: Node) {
-        if self.nodes.live_pid(member).is_some() {
-            self.roster.keep(member);
-        }
+        let pid = match self.nodes.state(member) {
+            State::Running { pid } | State::Paused { pid } | State::Ended { pid } => pid,
+            State::Died(exit) => exit.pid,
+            State::Absent => return,
+        };
+
+        // A process that starts from here on has not been asked to leave.
+        self.restart_if_left(member);
+        self.roster.keep(member, pid);
     }
 
     fn supports(&self, kind: AdminCommandKind) -> bool {

@@ -132,7 +132,6 @@ impl<'a> Reconfigurer<'a> {
 
         // A node that was asked to leave may have exited, although the cluster never removed it.
         for member in original {
-            admin.restart_if_left(member);
             admin.confirm_voter(member);
         }
         Ok(members)
