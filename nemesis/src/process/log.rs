@@ -4,6 +4,7 @@ use std::{
     fs::{File, OpenOptions},
     io::{self, Read, Seek, SeekFrom},
     path::Path,
+    time::Duration,
 };
 
 use super::{crash_message, stack_trace};
@@ -15,6 +16,10 @@ const SEARCH_WINDOWS: [u64; 3] = [1 << 20, 8 << 20, 64 << 20];
 /// The maximum size of the tail that is recorded after an unexpected exit.
 const TAIL_BYTES_MAX: u64 = 4096;
 const TAIL_LINES_MAX: usize = 20;
+
+/// The longest that a crashing process stays alive without adding to its report. A node that
+/// outlives a report for longer has survived it, as a parent survives the crash of its child.
+const CRASH_SILENCE_MAX: Duration = Duration::from_secs(1);
 
 /// Opens a log for appending. Returns the file and its current length.
 pub(super) fn open(path: &Path) -> io::Result<(File, u64)> {
@@ -44,9 +49,12 @@ pub(super) fn reports_defect(path: &Path, from: u64) -> bool {
 }
 
 /// Returns true if the output from byte offset `from` on ends in the report of a failure that no
-/// process survives.
-pub(super) fn ends_in_crash(path: &Path, from: u64) -> bool {
-    crash_message::ends_in_crash(&read_past_traces(path, from))
+/// process survives, and that report has only just been written.
+pub(super) fn is_reporting_crash(path: &Path, from: u64) -> bool {
+    let written = path.metadata().and_then(|log| log.modified());
+    let age = written.map(|time| time.elapsed().unwrap_or_default());
+    age.is_ok_and(|age| age < CRASH_SILENCE_MAX)
+        && crash_message::ends_in_crash(&read_past_traces(path, from))
 }
 
 /// Returns the last allocation failure written at or after byte offset `from`, if any. Allocators

@@ -88,7 +88,7 @@ impl Supervisor {
         // Printing a stack trace takes time, so the requested signal can arrive during a crash.
         let was_crashing = was_requested
             && ended.signal().is_some()
-            && log::ends_in_crash(&self.command.log, *log_from);
+            && log::is_reporting_crash(&self.command.log, *log_from);
         let status = match daemon.crash {
             Some(crash) => format!("{crash}, in the background"),
             None if was_crashing => format!("{ended}{WHILE_CRASHING}"),

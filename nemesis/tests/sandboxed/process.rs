@@ -38,6 +38,7 @@ pub(crate) fn cases() -> Vec<Case> {
         Inside crash_during_stop_is_an_unexpected_exit,
         Inside kill_during_the_report_of_a_crash_does_not_hide_it,
         Inside kill_after_a_survived_report_is_expected,
+        Inside kill_of_a_silent_survivor_is_expected,
         Inside faults_reach_detached_descendants,
         Inside faults_work_after_the_main_thread_exits,
         Inside wrapped_server_gets_exactly_one_sigterm,
@@ -122,7 +123,8 @@ const GO_PANIC: &str =
 fn reports_a_crash_slowly(_: &[String]) {
     println!("ready\n{GO_PANIC}");
     loop {
-        std::thread::park();
+        std::thread::sleep(Duration::from_millis(20));
+        println!("main.run()\n\t./main.go:9");
     }
 }
 
@@ -266,6 +268,17 @@ fn kill_during_the_report_of_a_crash_does_not_hide_it(sandbox: &Sandbox) {
 fn kill_after_a_survived_report_is_expected(sandbox: &Sandbox) {
     let node = Single::new(sandbox, &case("survives_the_crash_of_a_child"));
     node.start();
+    node.processes.kill(N1).unwrap();
+    node.assert_no_deaths();
+}
+
+fn kill_of_a_silent_survivor_is_expected(sandbox: &Sandbox) {
+    let text = format!("echo ready; (echo '{GO_PANIC}' >&2; exit 2); exec sleep 600");
+    let node = Single::new(sandbox, &script(&text));
+    node.start();
+    node.await_count("main.go:7", 1);
+
+    std::thread::sleep(Duration::from_millis(1100));
     node.processes.kill(N1).unwrap();
     node.assert_no_deaths();
 }
