@@ -218,11 +218,11 @@ impl Breaches {
         for &invariant in Invariant::ALL {
             let is_of_invariant = |kept: &&&Kept| kept.breach.invariant() == invariant;
             let breaches = real.iter().filter(is_of_invariant);
-            let mut explained = breaches.map(|&kept| (kept, cause_of(kept)));
-            let unexplained = explained.clone().find(|(_, cause)| cause.is_none());
+            let (unexplained, explained): (Vec<&Kept>, Vec<&Kept>) =
+                breaches.partition(|kept| cause_of(kept).is_none());
 
-            match unexplained.or_else(|| explained.next()) {
-                Some(first) => selection.first.push(first),
+            match earliest(&unexplained).or_else(|| earliest(&explained)) {
+                Some(first) => selection.first.push((first, cause_of(first))),
                 None if excused.iter().any(|kept| is_of_invariant(&kept)) => {
                     selection.excused.push(invariant);
                 }
@@ -231,6 +231,17 @@ impl Breaches {
         }
         selection
     }
+}
+
+/// Returns the first of `breaches`, which are sorted by term. A member that forgets its term passes
+/// through earlier ones again, so its own steps are ordered by their lines instead.
+fn earliest<'k>(breaches: &[&'k Kept]) -> Option<&'k Kept> {
+    let is_first_of_its_member = |kept: &&Kept| {
+        let own = kept.breach.at;
+        let mut steps = breaches.iter().map(|other| other.breach.at);
+        !steps.any(|other| other.member == own.member && other.line < own.line)
+    };
+    breaches.iter().copied().find(is_first_of_its_member)
 }
 
 /// Removes the differences between state machines that only repeat one at a lower index.

@@ -196,6 +196,17 @@ fn later_step_is_not_the_cause_of_an_earlier_one() {
 }
 
 #[test]
+fn first_wrong_step_is_reported_although_later_ones_have_lower_terms() {
+    let report = check(&events(
+        "1 save term=7; 1 start term=0; 1 save term=2; 1 start term=0
+         2 save term=8; 2 start term=0; 2 save term=1; 2 start term=0",
+    ));
+    assert_eq!(causes(&report), [TermRises]);
+    let first = &report.violations[0];
+    assert_eq!((first.member.as_str(), first.step.line), ("1", 2));
+}
+
+#[test]
 fn destroyed_data_voids_only_the_promises_of_its_member() {
     // Member 2 forgets its entry, and helps member 3 to win without it.
     let amnesia = "2 start term=0 snapshot=0@0:[1,2,3] entries=; 2 save term=2 vote=3
