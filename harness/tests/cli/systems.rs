@@ -197,9 +197,8 @@ fn consul_serves_all_its_workloads_together() {
     }
 }
 
-/// Runs `steps` on the built-in `system`, and asserts that it recovers once they are healed. Unless
-/// the system documents a loss of writes, the whole run must be valid.
-fn assert_recovery(system: &str, nodes: u16, steps: &[&str]) {
+/// Runs `steps` on the built-in `system`, and heals them. Returns the results and the output.
+fn run_and_heal(system: &str, nodes: u16, steps: &[&str]) -> (Results, Output) {
     let results = Results::new();
     let steps = [steps, &["heal = 'all'", "wait = 'ok 30'"]].concat();
     let settings = format!("nodes = {nodes}\nrate = 50\nworkload = 'set'");
@@ -209,10 +208,14 @@ fn assert_recovery(system: &str, nodes: u16, steps: &[&str]) {
     if is_not_installed(system, &output) {
         prerequisite::missing(system, &stderr(&output));
     }
+    (results, output)
+}
+
+/// Runs `steps` on the built-in `system`, and asserts that it recovers without any finding.
+fn assert_recovery(system: &str, nodes: u16, steps: &[&str]) {
+    let (results, output) = run_and_heal(system, nodes, steps);
     results.assert_validity("progress", "valid");
-    if system != "redis" {
-        assert_exit(&output, 0);
-    }
+    assert_exit(&output, 0);
 }
 
 fn redis_recovers_from_a_failed_fsync_and_a_power_loss() {
@@ -225,7 +228,11 @@ fn redis_recovers_from_a_failed_fsync_and_a_power_loss() {
         "wait = '2s'",
         "inject = 'power-loss n1'",
     ];
-    assert_recovery("redis", 3, &steps);
+    let (results, _) = run_and_heal("redis", 3, &steps);
+
+    // The run need not be valid, because a failover may lose writes, as the target documents.
+    results.assert_validity("progress", "valid");
+    assert!(results.verdict()["guarantees"]["documented_loss"].is_string());
 }
 
 fn galera_recovers_from_a_shutdown_without_a_quorum() {
