@@ -62,7 +62,7 @@ pub(crate) const EXCUSES: &[Excuse] = &[
             "An orderly exit of a node that is leaving or joining, if the target has a `join` \
              command. A panic, a failed assertion, a memory error or a signal is not orderly",
             "Until the node responds as a member. If its removal was void, it may still exit with \
-             0",
+             0, once",
             "Servers exit when they are removed, or when they cannot join yet",
         ],
         applies: membership_change,

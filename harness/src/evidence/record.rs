@@ -219,7 +219,7 @@ impl NodeDeath {
 pub(crate) enum Transition {
     /// It may have been removed.
     Leaving,
-    /// Its process was asked to leave, but it is still a member.
+    /// Its removal was requested, but it is still a member.
     Kept,
     /// It was added, and has not responded since.
     Joining,

@@ -256,7 +256,7 @@ fn exit_handler(
         let node = death.node;
         let exit = NodeDeath {
             time: clock.now(),
-            transition: roster.transition(node, death.pid),
+            transition: roster.transition(node),
             has_requested_restart: cluster.revival.is_requested(node),
             death,
         };

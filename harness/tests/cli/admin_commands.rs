@@ -199,7 +199,7 @@ fn member_that_left_with_an_error_is_restarted() {
 }
 
 fn exit_of_a_restarted_member_is_a_crash() {
-    // Only the first process is asked to leave. The second one exits with 0 for no reason.
+    // Only the first process is asked to leave. Each later one exits with 0 for no reason.
     let quits_if_restarted = r#"command = ["sh", "-c", 'test -e "$3/marker" || exec "$@"', "sh", "#;
     let changes = [("command = [", quits_if_restarted)];
     let (results, output) = run_on_changed_target("propose n1: remove n3", &changes);

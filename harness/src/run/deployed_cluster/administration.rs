@@ -9,7 +9,9 @@ use super::roster::{Roster, Standing, transitions};
 use crate::evidence::Transition;
 use crate::target::parts::{Task, TaskError};
 use ordeal_nemesis::Node;
-use ordeal_nemesis::backend::{Admin, AdminCommand, AdminCommandKind, AdminError, NodeStatus};
+use ordeal_nemesis::backend::{
+    Admin, AdminCommand, AdminCommandKind, AdminError, NodeStatus, Observer,
+};
 use ordeal_nemesis::process::{Lifecycle, State};
 use parking_lot::Mutex;
 use std::collections::BTreeSet;
@@ -108,7 +110,7 @@ impl Administration {
             // Start a node that has just been added, and restart one that exited before it
             // responded.
             let since = match self.roster.get(node) {
-                None | Some(Standing::Outside | Standing::Kept { .. }) => continue,
+                None | Some(Standing::Outside | Standing::Kept) => continue,
                 Some(Standing::Added) => {
                     self.nodes.join(node, members.clone())?;
                     Instant::now()
@@ -184,6 +186,29 @@ impl Administration {
         Ok(())
     }
 
+    /// Returns true if `member` is down after an exit that a request to leave explains.
+    fn has_left(&self, member: Node) -> bool {
+        let State::Died(exit) = self.nodes.state(member) else {
+            return false;
+        };
+        match self.roster.transition(member) {
+            Some(asked @ (Transition::Leaving | Transition::Kept)) => asked.explains(&exit),
+            Some(Transition::Joining) | None => false,
+        }
+    }
+
+    /// Returns the committed voters from a new status of the leader, if it has no change under way.
+    fn current_voters(&self) -> Option<BTreeSet<Node>> {
+        let cluster = &self.nodes.tasks.cluster;
+        let leader = Observer::leader(&**cluster)?;
+        if !cluster.await_poll(leader, Instant::now()) {
+            return None;
+        }
+
+        let status = self.standing(leader).ok()?;
+        (status.leads && status.is_settled).then_some(status.voters)
+    }
+
     /// Returns the situation in which `command` puts each node that joins without data.
     fn transitions(&self, recipient: Node, command: &AdminCommand) -> Vec<(Node, Standing)> {
         let status = self.nodes.tasks.cluster.status(recipient);
@@ -238,6 +263,7 @@ impl Administration {
         // succeeded.
         for (subject, standing) in old_standings {
             if self.roster.get(subject) == Some(Standing::Outside) {
+                self.restart_if_left(subject);
                 self.roster.set(subject, standing);
             }
         }
@@ -274,29 +300,27 @@ impl Admin for Administration {
     }
 
     fn restart_if_left(&self, member: Node) -> bool {
-        let State::Died(exit) = self.nodes.state(member) else {
+        if !self.has_left(member) || self.roster.is_removed(member) {
             return false;
-        };
+        }
 
-        // A node that obeyed a removal which no leader has shown as committed restarts with its
-        // data. It keeps its standing, so it still returns empty if the removal was committed.
-        let has_left = match self.roster.transition(member, exit.pid) {
-            Some(asked @ (Transition::Leaving | Transition::Kept)) => asked.explains(&exit),
-            Some(Transition::Joining) | None => false,
-        };
-        has_left && !self.roster.is_removed(member) && self.nodes.start(member).is_ok()
+        // A kept node may have exited because its removal was committed after all. If it is still a
+        // voter after that exit, the removal explains no further one.
+        if self.roster.get(member) == Some(Standing::Kept) {
+            match self.current_voters() {
+                Some(voters) if voters.contains(&member) => self.roster.set(member, None),
+                Some(_) => return false,
+                None => {}
+            }
+        }
+
+        // No leader has shown the removal as committed, so the node restarts with its data.
+        self.nodes.start(member).is_ok()
     }
 
     fn confirm_voter(&self, member: Node) {
-        let pid = match self.nodes.state(member) {
-            State::Running { pid } | State::Paused { pid } | State::Ended { pid } => pid,
-            State::Died(exit) => exit.pid,
-            State::Absent => return,
-        };
-
-        // A process that starts from here on has not been asked to leave.
         self.restart_if_left(member);
-        self.roster.keep(member, pid);
+        self.roster.keep(member);
     }
 
     fn supports(&self, kind: AdminCommandKind) -> bool {

@@ -3,7 +3,7 @@
 //! ```text
 //!   member ──remove──▶ Outside ──add──▶ Added ──leader lists it──▶ Starting ──responds──▶ member
 //!                       │                 ▲ add
-//!                       └─still a voter─▶ Kept
+//!                       └─still a voter─▶ Kept ──exits, and is still a voter──▶ member
 //! ```
 
 use crate::evidence::Transition;
@@ -20,9 +20,9 @@ use std::time::Instant;
 pub(super) enum Standing {
     /// A node that has never been a member (a spare), or one that may have been removed.
     Outside,
-    /// A member whose removal was void. The process that it had at that time may still obey the
-    /// request and exit cleanly, but a later one has no reason to.
-    Kept { asked_pid: u32 },
+    /// A member whose removal has not been seen to commit. It may still exit cleanly, because it
+    /// obeys the request or because a later leader commits the removal.
+    Kept,
     /// The leader may have accepted the node, which has not been started yet.
     Added,
     /// The node was started at this time, and has not responded since.
@@ -53,24 +53,22 @@ impl Roster {
         // A starting node becomes an ordinary member as soon as it has responded to a poll.
         standing.filter(|standing| match standing {
             Standing::Starting(since) => !self.cluster.has_responded_since(node, *since),
-            Standing::Outside | Standing::Kept { .. } | Standing::Added => true,
+            Standing::Outside | Standing::Kept | Standing::Added => true,
         })
     }
 
     /// Returns true unless `node` is leaving or joining.
     pub(super) fn is_member(&self, node: Node) -> bool {
-        matches!(self.get(node), None | Some(Standing::Kept { .. }))
+        matches!(self.get(node), None | Some(Standing::Kept))
     }
 
-    /// Returns the part that the process `pid` of `node` has in a membership change, as the run
-    /// record stores it.
-    pub(super) fn transition(&self, node: Node, pid: u32) -> Option<Transition> {
-        match self.get(node)? {
-            Standing::Outside => Some(Transition::Leaving),
-            Standing::Kept { .. } if self.is_removed(node) => Some(Transition::Leaving),
-            Standing::Kept { asked_pid } => (pid == asked_pid).then_some(Transition::Kept),
-            Standing::Added | Standing::Starting(_) => Some(Transition::Joining),
-        }
+    /// Returns the part that `node` has in a membership change, as the run record stores it.
+    pub(super) fn transition(&self, node: Node) -> Option<Transition> {
+        Some(match self.get(node)? {
+            Standing::Outside => Transition::Leaving,
+            Standing::Kept => Transition::Kept,
+            Standing::Added | Standing::Starting(_) => Transition::Joining,
+        })
     }
 
     /// Records the committed `voters` that a leader has reported.
@@ -81,13 +79,14 @@ impl Roster {
     /// Returns true if the removal of `node` has been committed, so that it must return empty.
     pub(super) fn is_removed(&self, node: Node) -> bool {
         let omits_node = |voters: &BTreeSet<Node>| !voters.contains(&node);
-        may_be_removed(self.get(node)) && self.voters.lock().as_ref().is_some_and(omits_node)
+        matches!(self.get(node), Some(Standing::Outside | Standing::Kept))
+            && self.voters.lock().as_ref().is_some_and(omits_node)
     }
 
-    /// Makes `node`, whose latest process is `pid`, a member again if it was to be removed.
-    pub(super) fn keep(&self, node: Node, pid: u32) {
+    /// Makes `node` a member again if it was to be removed.
+    pub(super) fn keep(&self, node: Node) {
         if self.get(node) == Some(Standing::Outside) {
-            self.set(node, Some(Standing::Kept { asked_pid: pid }));
+            self.set(node, Some(Standing::Kept));
         }
     }
 
@@ -115,7 +114,7 @@ pub(super) fn transitions(
         // The guard excludes a node that is already starting. A stale status can cause a repeated
         // command for it, and marking it `Added` again would erase its data.
         AdminCommand::AddLearner(node) | AdminCommand::Promote(node)
-            if may_be_removed(standing(*node)) =>
+            if matches!(standing(*node), Some(Standing::Outside | Standing::Kept)) =>
         {
             vec![(*node, Standing::Added)]
         }
@@ -128,17 +127,9 @@ pub(super) fn transitions(
     }
 }
 
-/// Returns true if a node with this `standing` may be outside the cluster. That includes a kept
-/// node, because a later leader can still commit its removal.
-fn may_be_removed(standing: Option<Standing>) -> bool {
-    matches!(standing, Some(Standing::Outside | Standing::Kept { .. }))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    const PID: u32 = 7;
 
     #[test]
     fn only_a_removed_node_is_started_empty_when_it_is_wanted() {
@@ -171,27 +162,25 @@ mod tests {
         let roster = Roster::new(Arc::new(ClusterView::new(3)));
         roster.record_voters(&Node::first(3).collect());
         roster.set(node, Some(Standing::Outside));
-        roster.keep(node, PID);
+        roster.keep(node);
         assert!(!roster.is_removed(node));
 
         let voters = BTreeSet::from([Node(2), Node(3)]);
         roster.record_voters(&voters);
         assert!(roster.is_removed(node));
-        assert_eq!(roster.transition(node, PID + 1), Some(Transition::Leaving));
         let addition = AdminCommand::AddLearner(node);
         let changes = transitions(&addition, &voters, |node| roster.get(node));
         assert_eq!(changes, [(node, Standing::Added)]);
     }
 
     #[test]
-    fn only_the_process_that_was_asked_to_leave_is_kept() {
+    fn only_a_node_that_was_to_be_removed_is_kept() {
         let roster = Roster::new(Arc::new(ClusterView::new(3)));
         roster.set(Node(1), Some(Standing::Outside));
-        assert_eq!(roster.transition(Node(1), PID), Some(Transition::Leaving));
+        assert_eq!(roster.transition(Node(1)), Some(Transition::Leaving));
 
-        Node::first(3).for_each(|node| roster.keep(node, PID));
-        assert_eq!(roster.transition(Node(1), PID), Some(Transition::Kept));
-        assert_eq!(roster.transition(Node(1), PID + 1), None);
-        assert_eq!(roster.transition(Node(2), PID), None);
+        Node::first(3).for_each(|node| roster.keep(node));
+        assert_eq!(roster.transition(Node(1)), Some(Transition::Kept));
+        assert_eq!(roster.transition(Node(2)), None);
     }
 }
