@@ -4,7 +4,7 @@ use std::{
     fs::{File, OpenOptions},
     io::{self, Read, Seek, SeekFrom},
     path::Path,
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use super::{crash_message, stack_trace};
@@ -17,8 +17,8 @@ const SEARCH_WINDOWS: [u64; 3] = [1 << 20, 8 << 20, 64 << 20];
 const TAIL_BYTES_MAX: u64 = 4096;
 const TAIL_LINES_MAX: usize = 20;
 
-/// The longest that a crashing process stays alive without adding to its report. A node that
-/// outlives a report for longer has survived it, as a parent survives the crash of its child.
+/// The longest that a crashing process runs without adding to its report. A node that runs on for
+/// longer has survived the report, as a parent survives the crash of its child.
 const CRASH_SILENCE_MAX: Duration = Duration::from_secs(1);
 
 /// Opens a log for appending. Returns the file and its current length.
@@ -49,11 +49,11 @@ pub(super) fn reports_defect(path: &Path, from: u64) -> bool {
 }
 
 /// Returns true if the output from byte offset `from` on ends in the report of a failure that no
-/// process survives, and that report has only just been written.
-pub(super) fn is_reporting_crash(path: &Path, from: u64) -> bool {
+/// process survives, and that report was still being written when the process was `interrupted`.
+pub(super) fn was_reporting_crash(path: &Path, from: u64, interrupted: Instant) -> bool {
     let written = path.metadata().and_then(|log| log.modified());
     let age = written.map(|time| time.elapsed().unwrap_or_default());
-    age.is_ok_and(|age| age < CRASH_SILENCE_MAX)
+    age.is_ok_and(|age| age < interrupted.elapsed() + CRASH_SILENCE_MAX)
         && crash_message::ends_in_crash(&read_past_traces(path, from))
 }
 

@@ -41,6 +41,7 @@ impl Supervisor {
                 return Err(self.wrong_state("pause", "is throttled"));
             }
             process.paused = true;
+            process.interrupted_at = Some(Instant::now());
             (process.tree.clone(), Instant::now())
         };
         let scan = self.freeze(&tree, SIGNAL_DEADLINE)?;
@@ -62,6 +63,7 @@ impl Supervisor {
                 return Err(self.wrong_state("resume", "is not paused"));
             }
             process.paused = false;
+            process.interrupted_at = None;
             process.tree.clone()
         };
         self.thaw(&tree)?;

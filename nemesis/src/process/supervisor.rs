@@ -94,6 +94,8 @@ pub(super) struct LiveProcess {
     pub(super) earlier_refusal: Option<String>,
     /// The exit that was requested, if any. A matching exit is not reported as unexpected.
     pub(super) exit_request: Option<ExitRequest>,
+    /// The time at which it was paused or asked to exit, unless it was resumed since.
+    pub(super) interrupted_at: Option<Instant>,
     /// The byte offset in the log at which the output of this incarnation starts.
     pub(super) log_from: u64,
     /// The byte offset in the log at which it was asked to stop, if it was.
@@ -184,6 +186,7 @@ impl Supervisor {
             limits: None,
             earlier_refusal: None,
             exit_request: None,
+            interrupted_at: None,
             log_at_stop: None,
             log_from,
             had_others: false,
@@ -255,6 +258,7 @@ impl Supervisor {
             let mut state = self.lock();
             let process = self.live_process("kill", &mut state)?;
             process.exit_request = Some(ExitRequest::Kill);
+            process.interrupted_at.get_or_insert_with(Instant::now);
             process.tree.clone()
         };
         self.kill_all(&tree)?;

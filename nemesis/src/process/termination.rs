@@ -68,6 +68,7 @@ impl Supervisor {
             let mut state = self.lock();
             let process = self.live_process("stop", &mut state)?;
             process.exit_request = Some(ExitRequest::Terminate);
+            process.interrupted_at.get_or_insert_with(Instant::now);
             process.log_at_stop = self.command.log.metadata().ok().map(|log| log.len());
             process.paused = false;
             process.tree.clone()

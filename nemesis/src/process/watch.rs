@@ -68,6 +68,7 @@ impl Supervisor {
 
         let ProcessState::Live(LiveProcess {
             exit_request,
+            interrupted_at,
             log_from,
             log_at_stop,
             limits,
@@ -88,7 +89,8 @@ impl Supervisor {
         // Printing a stack trace takes time, so the requested signal can arrive during a crash.
         let was_crashing = was_requested
             && ended.signal().is_some()
-            && log::is_reporting_crash(&self.command.log, *log_from);
+            && interrupted_at
+                .is_some_and(|time| log::was_reporting_crash(&self.command.log, *log_from, time));
         let status = match daemon.crash {
             Some(crash) => format!("{crash}, in the background"),
             None if was_crashing => format!("{ended}{WHILE_CRASHING}"),

@@ -39,6 +39,7 @@ pub(crate) fn cases() -> Vec<Case> {
         Inside kill_during_the_report_of_a_crash_does_not_hide_it,
         Inside kill_after_a_survived_report_is_expected,
         Inside kill_of_a_silent_survivor_is_expected,
+        Inside pause_does_not_count_as_surviving_a_report,
         Inside faults_reach_detached_descendants,
         Inside faults_work_after_the_main_thread_exits,
         Inside wrapped_server_gets_exactly_one_sigterm,
@@ -281,6 +282,18 @@ fn kill_of_a_silent_survivor_is_expected(sandbox: &Sandbox) {
     std::thread::sleep(Duration::from_millis(1100));
     node.processes.kill(N1).unwrap();
     node.assert_no_deaths();
+}
+
+fn pause_does_not_count_as_surviving_a_report(sandbox: &Sandbox) {
+    let node = Single::new(sandbox, &case("reports_a_crash_slowly"));
+    node.start();
+    node.await_count("main.go:7", 1);
+    node.processes.pause(N1).unwrap();
+
+    std::thread::sleep(Duration::from_millis(1100));
+    node.processes.kill(N1).unwrap_err();
+    let status = node.await_exit().status;
+    assert!(status.ends_with("while it reported a crash"), "{status}");
 }
 
 fn faults_reach_detached_descendants(sandbox: &Sandbox) {
