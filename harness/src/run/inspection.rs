@@ -205,6 +205,7 @@ fn context_of(workload: &dyn Workload, request: &Request) -> RequestContext {
     RequestContext {
         is_custom: false,
         is_final: false,
+        is_pinned: false,
         process: 0,
         is_on_lists: is_on_lists(workload, is_mix, request),
     }

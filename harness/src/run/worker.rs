@@ -234,6 +234,7 @@ impl ClientSession {
             process: self.process.0,
             is_custom,
             is_final: phase == RunPhase::Final,
+            is_pinned: false,
             is_on_lists: !is_custom && is_on_lists(&**workload, *is_mix, request),
         });
         Ok(client)

@@ -59,6 +59,8 @@ pub struct RequestContext {
     pub is_custom: bool,
     /// Whether the request is one of the run's final reads.
     pub(crate) is_final: bool,
+    /// Whether a built-in client must send the request to its own node, even if another one leads.
+    pub(crate) is_pinned: bool,
 }
 
 /// A client that polls the status of one node.
