@@ -15,6 +15,7 @@ mod admin_commands;
 mod bad_input;
 mod browser;
 mod builds;
+mod built_in_clients;
 mod campaign;
 mod check;
 mod checked_target;
@@ -39,6 +40,8 @@ mod leaks;
 mod level;
 mod lifecycle;
 mod limit;
+mod literal_commands;
+mod localhost;
 mod machine;
 mod maelstrom;
 mod manual;
@@ -54,6 +57,7 @@ mod phases;
 mod power;
 mod prerequisite;
 mod process;
+mod promises;
 mod protocol;
 mod released;
 mod replay;
@@ -90,6 +94,7 @@ const MODULES: &[&[runner::Test]] = &[
     admin_commands::TESTS,
     bad_input::TESTS,
     builds::TESTS,
+    built_in_clients::TESTS,
     campaign::TESTS,
     check::TESTS,
     checked_target::TESTS,
@@ -114,6 +119,8 @@ const MODULES: &[&[runner::Test]] = &[
     level::TESTS,
     lifecycle::TESTS,
     limit::TESTS,
+    literal_commands::TESTS,
+    localhost::TESTS,
     machine::TESTS,
     maelstrom::TESTS,
     manual::TESTS,
@@ -128,6 +135,7 @@ const MODULES: &[&[runner::Test]] = &[
     phases::TESTS,
     power::TESTS,
     process::TESTS,
+    promises::TESTS,
     protocol::TESTS,
     released::TESTS,
     replay::TESTS,

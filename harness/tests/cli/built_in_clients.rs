@@ -1,0 +1,3 @@
+//! Clients that `target.toml` describes with request templates.
+
+tests![];

@@ -1,0 +1,3 @@
+//! Targets whose nodes start with literal commands, in their own project directory.
+
+tests![];

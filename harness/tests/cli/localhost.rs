@@ -1,0 +1,3 @@
+//! Nodes that reach their peers on localhost, on each network backend.
+
+tests![];

@@ -1,0 +1,3 @@
+//! Systems that promise less than linearizable, durable storage.
+
+tests![];
