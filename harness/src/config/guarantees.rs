@@ -33,6 +33,32 @@ pub(crate) struct Guarantees {
     /// the verdict quotes this text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) documented_loss: Option<String>,
+    /// Where reads are answered. `None` leaves their guarantee to the level.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) reads: Option<Reads>,
+    /// What a node keeps when it restarts. `None` stands for the default, which is its disk.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) persistence: Option<Persistence>,
+}
+
+/// The values of `reads`, from the strongest promise to the weakest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Reads {
+    /// Reads have the level of their workload, as writes do.
+    Consistent,
+    /// A node answers from its own copy, which may be out of date.
+    Local,
+}
+
+/// The values of `persistence`, from the strongest promise to the weakest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Persistence {
+    /// A node keeps its state on its disk.
+    Disk,
+    /// A node loses its state when its process ends.
+    None,
 }
 
 /// A key of the table that is not one of its fields, and so must name a workload.
@@ -47,8 +73,8 @@ impl TryFrom<String> for LevelKey {
         key.parse().map(LevelKey).map_err(|_| {
             let workloads = WorkloadName::all().filter(|name| strictest(*name).is_some());
             format!(
-                "unknown guarantee `{key}`; expected loss_window, loss_faults, documented_loss or \
-                 one of the workloads {}",
+                "unknown guarantee `{key}`; expected loss_window, loss_faults, documented_loss, \
+                 reads, persistence or one of the workloads {}",
                 join(workloads)
             )
         })
@@ -91,6 +117,11 @@ impl Guarantees {
         {
             self.documented_loss = Some(text.clone());
         }
+
+        let weakest_reads = overrides.iter().filter_map(|table| table.reads).max();
+        self.reads = weakest_reads.or(self.reads);
+        let weakest_persistence = overrides.iter().filter_map(|table| table.persistence).max();
+        self.persistence = weakest_persistence.or(self.persistence);
         self
     }
 
@@ -192,15 +223,24 @@ impl Guarantees {
         self.loss_faults.clear();
     }
 
+    /// Returns true if the system declares `reads = "local"`.
+    pub(crate) fn has_local_reads(&self) -> bool {
+        self.reads == Some(Reads::Local)
+    }
+
+    /// Returns true if the system declares `persistence = "none"`.
+    pub(crate) fn persists_nothing(&self) -> bool {
+        self.persistence == Some(Persistence::None)
+    }
+
     /// Returns true if some level depends on which operations belong to one session.
     pub(crate) fn needs_sessions(&self) -> bool {
         self.levels.values().copied().any(needs_sessions)
     }
 
-    /// Returns true if some level permits stale reads, so that final reads have to wait until the
-    /// nodes agree.
+    /// Returns true if reads may be stale, so that final reads have to wait until the nodes agree.
     pub(crate) fn needs_convergence(&self) -> bool {
-        !self.levels.values().copied().all(respects_real_time)
+        self.has_local_reads() || !self.levels.values().copied().all(respects_real_time)
     }
 
     /// Describes the levels other than the strictest: `sequential (register), eventual (set)`.
@@ -212,6 +252,14 @@ impl Guarantees {
             (!workloads.is_empty()).then(|| format!("{name} ({})", join(&workloads)))
         });
         each.reduce(|all, next| format!("{all}, {next}"))
+    }
+
+    /// Describes the weaker promises that concern the whole system: `reads are local`.
+    pub(crate) fn describe_limits(&self) -> Option<String> {
+        let reads = self.has_local_reads().then_some("reads are local");
+        let persistence = self.persists_nothing().then_some("nothing is persisted");
+        let limits = Vec::from_iter(reads.into_iter().chain(persistence));
+        (!limits.is_empty()).then(|| limits.join(", and "))
     }
 
     /// Describes the loss window: `permitted within 1s of a fault (kill, power-loss)`.

@@ -55,6 +55,7 @@ impl Header<'_> {
         let guarantees = &self.plan.checks.guarantees;
         line(f, "workload", self.describe_workload())?;
         optional_line(f, "levels", guarantees.describe_levels())?;
+        optional_line(f, "declared", guarantees.describe_limits())?;
         optional_line(f, "losses", guarantees.describe_loss_window())?;
 
         if self.plan.capabilities().has_history {
