@@ -10,7 +10,7 @@ use std::{
     fmt::Debug,
     fs::File,
     io,
-    net::SocketAddrV4,
+    net::{SocketAddr, SocketAddrV4},
     os::fd::OwnedFd,
     process::Command,
     sync::{Arc, Mutex, mpsc},
@@ -19,7 +19,11 @@ use std::{
 
 use nix::sched::{CloneFlags, setns, unshare};
 
-use super::{CLIENT_ADDRESS, NetworkError, endpoint::failed, sockets::listening};
+use super::{
+    CLIENT_ADDRESS, NetworkError,
+    endpoint::failed,
+    sockets::{LISTENING, Row, listening, read_table},
+};
 use crate::{
     mark::Mark,
     node::Node,
@@ -47,6 +51,9 @@ pub(super) trait SubstituteNamespace: Debug + Send + Sync {
 
     /// Adapts the network to the node's current sockets. Returns those that listen.
     fn refresh(&self) -> Vec<SocketAddrV4>;
+
+    /// Returns the address to which the node asked to bind `socket`, if that is one of its own.
+    fn requested_address(&self, socket: &Row) -> Option<SocketAddr>;
 }
 
 /// An anonymous network namespace. It exists as long as a handle, process or thread refers to it.
@@ -199,6 +206,29 @@ impl Namespace {
             Some(of_substitute) => Ok(of_substitute),
             None => self.run(listening)?,
         }
+    }
+
+    /// Returns the TCP addresses on which the node listens, as it asked for them, in ascending
+    /// order. Unlike [`Self::listeners`], it includes those that no other endpoint can reach.
+    #[doc(hidden)]
+    pub fn listening_addresses(&self) -> io::Result<Vec<SocketAddr>> {
+        let read = || read_table("tcp", Some(LISTENING));
+        let mut addresses = Vec::new();
+        if let Some(substitute) = self.handle().substitute {
+            // The caller may connect next, so the substitute must know the same sockets.
+            let sockets = read()?;
+            substitute.refresh();
+            addresses.extend(
+                sockets
+                    .iter()
+                    .filter_map(|row| substitute.requested_address(row)),
+            );
+        } else {
+            addresses.extend(self.run(read)??.iter().map(|row| row.bound));
+        }
+        addresses.sort();
+        addresses.dedup();
+        Ok(addresses)
     }
 
     /// Returns a name for the calling thread's view of the network, which its children inherit.

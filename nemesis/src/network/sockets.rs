@@ -4,7 +4,7 @@
 use std::{
     collections::BTreeSet,
     fs, io,
-    net::{Ipv4Addr, Ipv6Addr, SocketAddrV4},
+    net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4},
 };
 
 use nix::sys::socket::{AddressFamily, SockFlag, SockProtocol, SockType, socket};
@@ -51,6 +51,8 @@ impl Listeners {
 /// A socket in a table of `/proc/net`. Addresses that are not IPv4 appear as `0.0.0.0`.
 pub(super) struct Row {
     pub(super) local: SocketAddrV4,
+    /// The local address in the socket's own family.
+    pub(super) bound: SocketAddr,
     pub(super) remote: Ipv4Addr,
     pub(super) inode: u64,
 }
@@ -88,10 +90,12 @@ fn row(line: &str, state: Option<&str>) -> Option<Row> {
     let ip = |text| ipv4(text).unwrap_or(Ipv4Addr::UNSPECIFIED);
     let port = u16::from_str_radix(local.split_once(':')?.1, 16).ok()?;
     let inode = inode.parse().ok()?;
+    let bound = SocketAddr::new(parse_ip(local)?, port);
     state
         .is_none_or(|wanted| wanted == actual_state)
         .then(|| Row {
             local: SocketAddrV4::new(ip(local), port),
+            bound,
             remote: ip(remote),
             inode,
         })
@@ -99,13 +103,25 @@ fn row(line: &str, state: Option<&str>) -> Option<Row> {
 
 /// Parses the address in `ADDRESS:PORT`, if it is an IPv4 or IPv4-mapped address.
 pub(super) fn ipv4(field: &str) -> Option<Ipv4Addr> {
+    match parse_ip(field)?.to_canonical() {
+        IpAddr::V4(ip) => Some(ip),
+        IpAddr::V6(_) => None,
+    }
+}
+
+/// Parses the address in `ADDRESS:PORT`.
+fn parse_ip(field: &str) -> Option<IpAddr> {
     let (address, _) = field.split_once(':')?;
-    // Addresses are printed as hexadecimal 32-bit words in native byte order. An IPv4-mapped
-    // address is this prefix, followed by the one word of the IPv4 address.
-    let mapped = format!("{:016X}{:08X}", 0, u32::from_ne_bytes([0, 0, 0xFF, 0xFF]));
-    let word = address.strip_prefix(&mapped).unwrap_or(address);
-    let word = (word.len() == 8).then(|| u32::from_str_radix(word, 16).ok())??;
-    Some(Ipv4Addr::from(word.to_ne_bytes()))
+    // Addresses are printed as hexadecimal 32-bit words in native byte order.
+    let mut bytes = Vec::new();
+    for start in (0..address.len()).step_by(8) {
+        let word = u32::from_str_radix(address.get(start..start + 8)?, 16).ok()?;
+        bytes.extend(word.to_ne_bytes());
+    }
+    match <[u8; 4]>::try_from(bytes) {
+        Ok(v4) => Some(v4.into()),
+        Err(bytes) => <[u8; 16]>::try_from(bytes).ok().map(IpAddr::from),
+    }
 }
 
 /// Returns the IPv4 addresses of the listening TCP sockets, from sock_diag(7).

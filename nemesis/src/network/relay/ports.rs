@@ -137,6 +137,11 @@ impl Ports {
         !self.is_taken(inode)
     }
 
+    /// Returns the binding of the socket `inode`, if a node has bound it.
+    pub(super) fn binding(&self, inode: u64) -> Option<Binding> {
+        self.0.get(&inode)?.binding
+    }
+
     /// Returns true if another socket has the port of the socket `inode`. The kernel lists a TCP
     /// socket only once it listens, so `listen` must ask again.
     pub(super) fn is_taken(&self, inode: u64) -> bool {

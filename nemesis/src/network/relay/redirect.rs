@@ -28,7 +28,10 @@ use super::{
 use crate::{
     intercept::{Interceptor, filter},
     mark::Mark,
-    network::{namespace::SubstituteNamespace, sockets::Protocol},
+    network::{
+        namespace::SubstituteNamespace,
+        sockets::{Protocol, Row},
+    },
     node::{Edge, Endpoint},
     sync::lock,
     sys::{self, CallRule, Syscall, SyscallReply},
@@ -88,6 +91,12 @@ impl SubstituteNamespace for Redirector {
         all.filter(|(owner, _)| *owner == self.node)
             .map(|(_, address)| address)
             .collect()
+    }
+
+    fn requested_address(&self, socket: &Row) -> Option<SocketAddr> {
+        let binding = lock(&self.engine).ports.binding(socket.inode)?;
+        let address = SocketAddr::new(binding.requested.ip(), socket.local.port());
+        (binding.node == self.node).then_some(address)
     }
 }
 
