@@ -17,6 +17,10 @@
 //! campaign directory, which records a build. `accept` wrote `known.toml` for the campaign, and
 //! `trace-known.toml` for the trace. The paths of the executable and of one results directory were
 //! made relative.
+//!
+//! `../released/44c04570` holds, with the same omissions, a run with the protocol events of its
+//! nodes, a run with an excused exit, and a run of a target with groups. The paths of the target, of
+//! Python and of one results directory were made relative.
 
 use crate::script::assert_contains;
 use crate::{Array, Finish, Results, copy_files, ordeal, prerequisite, read, stdout};
@@ -38,6 +42,8 @@ tests! {
     session_file_gives_the_same_scenario,
     known_files_cover_the_same_findings,
     trace_violations_keep_their_groups,
+    protocol_events_give_the_same_violation,
+    changes_in_groups_reach_the_report,
 }
 
 /// The run that the campaign of 7bf0d584 kept, which lost writes.
@@ -45,7 +51,7 @@ const LOST_WRITE_RUN: &str = "campaign/cases/\
     raft-register-kill-cas_result_guessed-1-7d4574c6903b439b/runs/20270102T140345Z-raft-register-1";
 
 /// The stored runs: their release, their directory and their exit code.
-const RUNS: [(&str, &str, i32); 10] = [
+const RUNS: [(&str, &str, i32); 13] = [
     ("e5442589", "valid-run", 0),
     ("e5442589", "violated-run", 1),
     (
@@ -61,6 +67,9 @@ const RUNS: [(&str, &str, i32); 10] = [
     ("7bf0d584", "terms-run", 0),
     ("7bf0d584", "trace-run", 1),
     ("7bf0d584", LOST_WRITE_RUN, 1),
+    ("44c04570", "events-run", 1),
+    ("44c04570", "excuse-run", 0),
+    ("44c04570", "groups-run", 0),
 ];
 
 /// A scratch copy of the originals.
@@ -275,6 +284,31 @@ fn trace_violations_keep_their_groups() {
     let checked = originals.check(&["trace-run"], 1);
     assert_eq!(checked["trace"]["validity"], "invalid");
     assert_extends(&checked["groups"], &stored["groups"], "groups");
+}
+
+fn protocol_events_give_the_same_violation() {
+    let originals = Originals::copy("44c04570");
+    let stored = &originals.stored_verdict("events-run")["trace"]["findings"][0]["details"];
+    let files = [1, 2, 3].map(|node| format!("events-run/nodes/n{node}/trace/events.jsonl"));
+    let [n1, n2, n3] = &files;
+
+    let printed = originals.ordeal(&["check", "--json", n1, n2, n3], 1);
+    let results: Value = serde_json::from_str(&printed).unwrap();
+    let lines = files.iter().map(|it| originals.read(it).lines().count());
+    assert_eq!(results[0]["events"], lines.sum::<usize>());
+
+    let checked = &results[0]["findings"][0]["details"];
+    assert_eq!(checked["events"], stored["events"]);
+    for key in ["invariant", "member", "line", "fact"] {
+        assert_eq!(checked["first"][key], stored["first"][key], "{key}");
+    }
+}
+
+fn changes_in_groups_reach_the_report() {
+    let originals = Originals::copy("44c04570");
+    originals.ordeal(&["report", "groups-run"], 0);
+    let report = originals.read("groups-run/report.html");
+    assert_contains(&report, &["group a", "leads b", "leads c"]);
 }
 
 fn targets_with_roles_and_images_give_the_same_plans() {
