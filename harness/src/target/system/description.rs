@@ -21,6 +21,7 @@ mod groups;
 mod identity;
 mod images;
 mod keys;
+mod line;
 mod operations;
 mod option;
 mod placeholder;
@@ -43,7 +44,7 @@ pub(crate) use keys::{Description, Role};
 pub(super) use operations::Action;
 pub(crate) use operations::Logs;
 pub(super) use placeholder::{Placeholders, SHARED, Site};
-pub(super) use start::{prepare_commands, start_flags};
+pub(super) use start::{main_command, prepare_commands};
 pub(super) use values::StopSignal;
 
 use super::SystemError;
@@ -53,6 +54,7 @@ use crate::config::toml_file;
 use crate::store::confined::UnsafePath;
 use crate::target::Times;
 use crate::target::build::{Checksums, Digest};
+use line::ServerLine;
 use operations::Admin;
 use option::TargetOption;
 use ordeal_nemesis::internal::{self, Availability, ClusterModel, Demand, Sharding, Topology};
@@ -108,6 +110,10 @@ impl<'de> Deserialize<'de> for Description {
 
         description.spellings = spellings;
         description.complete_external();
+        if description.has_literal_commands() {
+            let count = description.default_nodes();
+            description.max_nodes.get_or_insert(count);
+        }
         Ok(description)
     }
 }
@@ -311,6 +317,11 @@ impl Description {
         }
     }
 
+    /// Returns true if each node has its own command line, in `commands`.
+    pub(crate) fn has_literal_commands(&self) -> bool {
+        self.commands.is_some()
+    }
+
     /// Returns true if the description declares roles, each with its number of nodes.
     pub(crate) fn has_roles(&self) -> bool {
         !self.roles.is_empty()
@@ -379,6 +390,9 @@ impl Description {
 
     /// Returns the cluster size if the plan sets none.
     pub(crate) fn default_nodes(&self) -> u32 {
+        if let Some(lines) = &self.commands {
+            return u32::try_from(lines.len()).unwrap_or(u32::MAX);
+        }
         let counts = self.roles.values().map(|role| u32::from(role.count()));
         counts
             .reduce(|sum, count| sum + count)
@@ -394,6 +408,9 @@ impl Description {
 
     /// Returns the smallest cluster in which every role can be available.
     fn min_role_nodes(&self) -> u32 {
+        if self.has_literal_commands() {
+            return self.default_nodes();
+        }
         let roles = self.roles();
         let first_role_min = match roles[0].availability() {
             Availability::AtLeast(count) => count.max(1),
@@ -476,6 +493,7 @@ impl Description {
     pub(super) fn needs_plan(&self) -> bool {
         let commands = [&self.ready, &self.recover, &self.join, &self.upgrade];
         commands.iter().any(|command| command.is_some())
+            || self.has_literal_commands()
             || self.has_own_hosts()
             || self.external.is_some()
             || self.groups.is_some()
@@ -501,6 +519,7 @@ impl Description {
     /// Returns every string that may contain placeholders.
     pub(super) fn templates(&self) -> Vec<Template> {
         let mut all = templates::arguments(self);
+        all.extend(templates::lines(self));
         all.extend(templates::config_files(self));
         all
     }
@@ -517,6 +536,21 @@ impl Description {
             commands.retain(|command| is_on_host(&command.key));
         }
         commands
+    }
+
+    /// Returns the directory and the program of each line of `commands` whose program must exist
+    /// before the line runs.
+    pub(super) fn server_programs(&self) -> Vec<(PathBuf, String)> {
+        let project = self.project.clone().unwrap_or_default();
+        let located =
+            |line: ServerLine<'_>| Some((project.join(line.directory()), line.program()?));
+        self.server_lines().filter_map(located).collect()
+    }
+
+    /// Returns the valid lines of `commands`.
+    fn server_lines(&self) -> impl Iterator<Item = ServerLine<'_>> {
+        let lines = self.commands.iter().flatten();
+        lines.filter_map(|line| ServerLine::parse(line).ok())
     }
 
     /// Returns the list whose placeholder is all of `arg`, if that list has `split`, which turns

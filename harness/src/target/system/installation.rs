@@ -8,7 +8,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use ordeal_nemesis::process::most_relevant_line;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 use std::sync::mpsc;
 use std::thread;
@@ -22,6 +22,9 @@ pub(super) fn first_missing(system: &System) -> Option<String> {
     let description = &system.description;
     let roles = description.roles();
 
+    if let Some(message) = missing_in_project(system) {
+        return Some(message);
+    }
     for command in description.host_commands(&roles) {
         if let Some(program) = command.args.first()
             && let Some(message) = missing_executable(system, &command.key, program)
@@ -42,6 +45,51 @@ pub(super) fn first_missing(system: &System) -> Option<String> {
         "{name} was not found at {}; copy the whole run directory, not only its plan.toml",
         path.display()
     ))
+}
+
+/// Returns an error message if the project's directory, or a program of `commands`, is missing.
+fn missing_in_project(system: &System) -> Option<String> {
+    let description = &system.description;
+    if !description.has_literal_commands() {
+        return None;
+    }
+    let Some(project) = &description.project else {
+        return Some("project: set it to the directory in which `commands` run".to_owned());
+    };
+    if !project.is_absolute() || !project.is_dir() {
+        return Some(format!(
+            "the project's directory {} was not found; restore it, or set `project` in the plan to \
+             its absolute path",
+            project.display()
+        ));
+    }
+
+    let hint = install_hint(system);
+    let mut programs = description.server_programs().into_iter();
+    programs.find_map(|(directory, program)| {
+        if !program.contains('/') {
+            let is_found =
+                description.env.contains_key("PATH") || find_executable(&program).is_some();
+            let fix = if directory.join(&program).is_file() {
+                format!("; for the project's file, write ./{program}")
+            } else {
+                hint.clone()
+            };
+            return (!is_found).then(|| format!("commands: {program} is not installed{fix}"));
+        }
+
+        let path = PathBuf::from_iter(directory.join(&program).components());
+        let path_text = path.display().to_string();
+        match find_executable(&path_text) {
+            Some(_) => None,
+            None if path.exists() => {
+                Some(format!("commands: {path_text} is not an executable file"))
+            }
+            None => Some(format!(
+                "commands: {path_text} does not exist; build it first{hint}"
+            )),
+        }
+    })
 }
 
 /// Returns an error message if `program`, which the command `key` runs, is not installed.
@@ -170,7 +218,6 @@ mod tests {
     use super::super::executable::SERVER_DIRECTORIES;
     use super::*;
     use std::env;
-    use std::path::PathBuf;
 
     #[test]
     fn child_processes_search_the_server_directories() {

@@ -15,7 +15,7 @@ mod children;
 mod supervisor;
 
 use super::container::{self, FINISHED};
-use super::description::{Placeholders, StopSignal, prepare_commands, start_flags};
+use super::description::{Placeholders, StopSignal, main_command, prepare_commands};
 use super::executable::search_path;
 use super::host::{self, Host};
 use super::reporting::{ASSERTIONS_DIR, Reporting};
@@ -44,6 +44,8 @@ pub(super) struct Launch {
     data: PathBuf,
     /// The node's directory, which contains `data`.
     home: PathBuf,
+    /// The working directory, if it is not `home`.
+    workdir: Option<PathBuf>,
     env: BTreeMap<String, String>,
     /// The node's own host name and temporary directories, if it has them.
     host: Option<Host>,
@@ -86,27 +88,12 @@ impl Launch {
     /// Returns the instructions for starting a node.
     pub(super) fn of_node(values: &Placeholders<'_>, start: &Start) -> Self {
         let role = values.site.role(values.node);
-        let command = match (&role.upgrade, &role.join) {
-            (Some(upgrade), _) if start.is_upgraded => upgrade,
-            (_, Some(join)) if start.joined.is_some() => join,
-            _ => &role.command,
-        };
-
-        let flags = start_flags(values, start);
-        let args = command.iter().flat_map(|arg| match arg.as_str() {
-            "{flags}" => flags.clone(),
-            _ => values.fill_all(std::slice::from_ref(arg)),
-        });
-        let mut main_args: Vec<String> = args.collect();
-        // Node flags go to the main process only, and come last if its command has no `{flags}`.
-        if !command.iter().any(|arg| arg == "{flags}") {
-            main_args.extend(flags);
-        }
-
-        let mut launch = Launch::of_task(values, main_args, false);
+        let mut launch = Launch::of_task(values, main_command(values, start), false);
         if let Some(container) = &mut launch.container {
             container.entrypoint = role.entrypoint.as_ref().map(|args| values.fill_all(args));
-            container.inherits_command = command.is_empty();
+            let is_replaced = role.upgrade.is_some() && start.is_upgraded
+                || role.join.is_some() && start.joined.is_some();
+            container.inherits_command = role.command.is_empty() && !is_replaced;
         }
         for (name, sidecar) in &role.sidecars {
             let command = values.fill_all(&sidecar.command);
@@ -145,6 +132,7 @@ impl Launch {
         Launch {
             data: values.data(),
             home: values.home(),
+            workdir: values.description.project.clone(),
             env: env.collect(),
             host: (is_on_host && values.description.has_own_hosts()).then(|| host_of(values)),
             user: if is_on_host { role.user.clone() } else { None },
@@ -167,7 +155,9 @@ impl Launch {
                 .env_clear()
                 .envs(&image.env)
                 .current_dir(&image.workdir),
-            None => command.env("PATH", search_path()).current_dir(&self.home),
+            None => command
+                .env("PATH", search_path())
+                .current_dir(self.workdir.as_ref().unwrap_or(&self.home)),
         };
         if self.host.is_some() {
             // With an inherited `TMPDIR`, the nodes would share it instead of using their own

@@ -30,6 +30,12 @@ pub(super) fn load_files(
     description: &mut Description,
     directory: &Path,
 ) -> Result<(), SystemError> {
+    if description.has_literal_commands() {
+        let project = directory.join(description.project.take().unwrap_or_default());
+        let unreadable =
+            |error| SystemError::at("project", SystemError::unreadable(&project, &error));
+        description.project = Some(project.canonicalize().map_err(unreadable)?);
+    }
     check_bare_file_names(description, directory)?;
     images::locate(description, directory);
 

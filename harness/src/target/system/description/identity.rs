@@ -28,7 +28,37 @@ pub(super) fn identify(
             add_file(&mut digest, &mut files, &name, &path);
         }
     }
+    for (name, path) in files_of_lines(description) {
+        add_file(&mut digest, &mut files, &name, &path);
+    }
     (digest, files)
+}
+
+/// Returns the files of the project that `commands` name, by their paths in it. No run changes the
+/// project, so scripts and configuration files count as well as executables.
+fn files_of_lines(description: &Description) -> BTreeMap<String, PathBuf> {
+    let mut files = BTreeMap::new();
+    let Some(project) = &description.project else {
+        return files;
+    };
+
+    for line in description.server_lines() {
+        let constants = Vec::from_iter(line.constants());
+        let words = constants.iter().flat_map(|text| words_of(text));
+        let paths = words.flat_map(|word| {
+            [
+                project.join(word),
+                project.join(line.directory()).join(word),
+            ]
+        });
+        for path in paths.filter(|path| path.is_file()) {
+            if let Ok(name) = path.strip_prefix(project) {
+                let name = PathBuf::from_iter(name.components());
+                files.insert(name.display().to_string(), path);
+            }
+        }
+    }
+    files
 }
 
 /// Returns the digest and the checksums of `description` and of the files in its directory.
@@ -40,6 +70,8 @@ pub(super) fn identify_own_files(description: &Description) -> (Digest, Checksum
 
     // Each run has its own copy of the programs, so their contents count, but not their paths.
     let programs = std::mem::take(&mut description.programs);
+    // Two checkouts of one project are the same build.
+    description.project = None;
     let mut digest = Digest::default();
     digest.add_text(&text_of(&description));
 
@@ -70,7 +102,12 @@ pub(super) fn installed_files(
         .filter(|_| !description.has_images());
 
     let options = description.resolve_options(options).unwrap_or_default();
-    let texts = arguments.chain(variables);
+    let constants = Vec::from_iter(
+        description
+            .server_lines()
+            .flat_map(|line| Vec::from_iter(line.constants())),
+    );
+    let texts = arguments.chain(variables).chain(&constants);
     let texts = Vec::from_iter(texts.map(|template| with_options(template, &options)));
     let words = BTreeSet::from_iter(texts.iter().flat_map(|text| words_of(text)));
     let locate = |word: &str| Some((word.to_owned(), installed_file(word)?));

@@ -179,6 +179,16 @@ declare_description! {
         pub(crate) concurrency: Option<u32>,
         pub(crate) long_timeout_clients: Option<u32>,
         pub(crate) readers: Option<u32>,
+        /// One shell line for each node, which starts it in the project's directory.
+        pub(crate) commands: Option<Vec<String>>,
+        /// The TCP port on which each node of `commands` serves clients.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        pub(crate) ports: Vec<u16>,
+        /// The directory in which `commands` run. It is absolute once the description is read.
+        pub(crate) project: Option<PathBuf>,
+        /// Whether a healed node counts as available only once it serves again.
+        #[serde(default, skip_serializing_if = "is_default")]
+        pub(crate) rejoins: bool,
     }
     from_role {
         command,

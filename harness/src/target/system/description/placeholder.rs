@@ -3,9 +3,11 @@
 //! A list is an entry of `[lists]`, which expands to one item per node, such as the addresses of
 //! all peers. A spare is a node that is not an initial member, but may be added during the run.
 
+use super::super::executable::find_executable;
 use super::super::template;
 use super::external::{ExternalNode, key_prefix};
 use super::keys::{Description, Role};
+use super::line;
 use super::values::NodeList;
 use crate::target::NodeSpec;
 use ordeal_nemesis::Node;
@@ -16,6 +18,51 @@ use std::path::{Path, PathBuf};
 
 /// The subdirectory of a run directory that all nodes share.
 pub(in crate::target::system) const SHARED: &str = "shared";
+
+/// The placeholders that every template may use, in addition to the names of lists and options.
+pub(super) const PLACEHOLDERS: [&str; 11] = [
+    "id", "ip", "port", "node", "data", "home", "dir", "cluster", "count", "seed", "flags",
+];
+/// The placeholders that the template of a node list may use.
+pub(super) const LIST_PLACEHOLDERS: [&str; 6] = ["id", "ip", "port", "node", "data", "home"];
+/// Further placeholders for all templates, including those of lists. They are not reserved: files
+/// for earlier releases may have an option or a list of the same name, which takes precedence.
+pub(super) const NODE_PLACEHOLDERS: [&str; 3] = ["host", "role", "index"];
+/// Further placeholders for all templates except those of lists. They are not reserved either.
+const CLUSTER_PLACEHOLDERS: [&str; 4] = [
+    // The directory that all nodes share.
+    "shared",
+    // The run's key prefix in an external cluster, and otherwise empty.
+    "prefix",
+    // The address and the host name of the first node in the node's group.
+    "first_ip",
+    "first_host",
+];
+
+/// Returns the names of the placeholders that every template outside the lists may use.
+pub(super) fn common_names(description: &Description) -> BTreeSet<&str> {
+    let user_defined = description
+        .lists
+        .keys()
+        .chain(description.options.keys())
+        .chain(port_names(description));
+    user_defined
+        .map(String::as_str)
+        .chain(PLACEHOLDERS)
+        .chain(NODE_PLACEHOLDERS)
+        .chain(CLUSTER_PLACEHOLDERS)
+        .collect()
+}
+
+/// Returns the names in the `ports` of all roles.
+pub(super) fn port_names(description: &Description) -> BTreeSet<&String> {
+    BTreeSet::from_iter(
+        description
+            .roles
+            .values()
+            .flat_map(|role| role.ports.keys()),
+    )
+}
 
 /// The nodes and directories of one run.
 #[derive(Clone, Debug)]
@@ -30,6 +77,8 @@ pub(in crate::target::system) struct Site {
     pub(crate) roles: Vec<Role>,
     /// The nodes, if the cluster is external.
     external: Vec<ExternalNode>,
+    /// The client port of each node, if the description lists them.
+    ports: Vec<u16>,
 }
 
 impl Site {
@@ -48,6 +97,7 @@ impl Site {
             roles: description.roles(),
             external: (description.external.as_ref())
                 .map_or(Vec::new(), |external| external.nodes.clone()),
+            ports: description.ports.clone(),
         }
     }
 
@@ -82,7 +132,8 @@ impl Site {
 
     /// Returns the port on which `node` serves clients.
     pub(crate) fn port(&self, node: Node) -> u16 {
-        let own = self.external(node).and_then(ExternalNode::port);
+        let listed = self.ports.get(usize::from(node.0) - 1).copied();
+        let own = listed.or_else(|| self.external(node)?.port());
         own.unwrap_or(self.role(node).port)
     }
 
@@ -152,6 +203,24 @@ impl<'a> Placeholders<'a> {
     /// Expands the validated template `text`.
     pub(crate) fn fill(&self, text: &str) -> String {
         template::fill(text, |name| self.value(name))
+    }
+
+    /// Returns the command that runs the shell line `text`, with its placeholders expanded.
+    pub(super) fn shell_command(&self, text: &str) -> Vec<String> {
+        let names = common_names(self.description);
+        let words = |name: &str| match self.description.lists.get(name) {
+            Some(list) if list.is_split() => Some(self.entries(list)),
+            _ if name == "flags" => Some(self.flags.to_vec()),
+            _ => names.contains(name).then(|| vec![self.value(name)]),
+        };
+
+        // People write such lines for bash, with `source` or `&>`. `+B` keeps braces literal.
+        let shell: &[&str] = match find_executable("bash") {
+            Some(_) => &["bash", "--norc", "+B", "-c"],
+            None => &["sh", "-c"],
+        };
+        let shell = shell.iter().map(|word| (*word).to_owned());
+        shell.chain([line::fill(text, words)]).collect()
     }
 
     /// Expands the arguments of a command.

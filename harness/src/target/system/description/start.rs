@@ -9,6 +9,7 @@
 //!   command, the node runs that instead of `command`. Without one, spares run `command` from the
 //!   beginning, and a removed node keeps running with its data.
 
+use super::line::ServerLine;
 use super::placeholder::Placeholders;
 use crate::target::parts::Start;
 
@@ -29,11 +30,41 @@ pub(in crate::target::system) fn prepare_commands(
     commands.iter().map(|args| values.fill_all(args)).collect()
 }
 
-/// Returns the arguments that replace `{flags}` in the node's command.
-pub(in crate::target::system) fn start_flags(
+/// Returns the command of the node's main process.
+pub(in crate::target::system) fn main_command(
     values: &Placeholders<'_>,
     start: &Start,
 ) -> Vec<String> {
+    let role = values.site.role(values.node);
+    let flags = start_flags(values, start);
+    let command = match (&role.upgrade, &role.join, &values.description.commands) {
+        (Some(upgrade), ..) if start.is_upgraded => upgrade,
+        (_, Some(join), _) if start.joined.is_some() => join,
+        (.., Some(lines)) => {
+            let line = ServerLine::parse(&lines[usize::from(values.node.0) - 1]);
+            let script = line
+                .expect("lines are validated when they are read")
+                .script();
+            let flags = &flags;
+            return Placeholders { flags, ..*values }.shell_command(&script);
+        }
+        _ => &role.command,
+    };
+
+    let args = command.iter().flat_map(|arg| match arg.as_str() {
+        "{flags}" => flags.clone(),
+        _ => values.fill_all(std::slice::from_ref(arg)),
+    });
+    let mut args: Vec<String> = args.collect();
+    // Node flags go to the main process only, and come last if its command has no `{flags}`.
+    if !command.iter().any(|arg| arg == "{flags}") {
+        args.extend(flags);
+    }
+    args
+}
+
+/// Returns the arguments that replace `{flags}` in the node's command.
+fn start_flags(values: &Placeholders<'_>, start: &Start) -> Vec<String> {
     let role = values.site.role(values.node);
     let runs_join_command = start.joined.is_some() && role.join.is_some();
     let first_or_joiner_flags: &[String] = if runs_join_command {

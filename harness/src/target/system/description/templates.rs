@@ -3,9 +3,9 @@
 //! A template is a string with placeholders such as `{ip}`. Validation checks these lists, and uses
 //! the keys in its messages.
 
-use super::SIDECARS;
 use super::keys::{Description, Role};
 use super::values::KeyedArgs;
+use super::{SIDECARS, line, placeholder};
 use std::collections::BTreeMap;
 
 /// A string that may contain placeholders, with the key that error messages name.
@@ -45,6 +45,9 @@ pub(super) fn commands<'a>(description: &'a Description, roles: &'a [Role]) -> V
     if description.external.is_some() {
         commands.retain(|command| !command.args.is_empty());
     }
+    if description.has_literal_commands() {
+        commands.retain(|command| command.key != "command");
+    }
     commands
 }
 
@@ -83,6 +86,17 @@ pub(super) fn arguments(description: &Description) -> Vec<Template> {
         templates.extend(variables(&role.prefix, &role.env));
     }
     templates
+}
+
+/// Returns the shell lines as templates.
+pub(super) fn lines(description: &Description) -> Vec<Template> {
+    let names = placeholder::common_names(description);
+    let lines = description.commands.iter().flatten();
+    let templates = lines.map(|text| Template {
+        key: "commands".to_owned(),
+        text: line::to_template(text, |name| names.contains(name)),
+    });
+    templates.collect()
 }
 
 /// Returns the templates of the paths and the contents of configuration files.

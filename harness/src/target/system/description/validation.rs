@@ -1,5 +1,6 @@
 //! Validates a description without accessing the file system. Each error names its key.
 
+mod commands;
 mod containers;
 mod external;
 mod names;
@@ -10,6 +11,9 @@ pub(super) use roles::check_roles;
 
 use super::super::template;
 use super::keys::Description;
+use super::placeholder::{
+    LIST_PLACEHOLDERS, NODE_PLACEHOLDERS, PLACEHOLDERS, common_names, port_names,
+};
 use super::placeholder::{Placeholders, SHARED, Site};
 use super::templates::{self, Template};
 use super::values::KeyedArgs;
@@ -18,31 +22,12 @@ use ordeal_nemesis::network::NODES_MAX;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-/// The placeholders that every template may use, in addition to the names of lists and options.
-const PLACEHOLDERS: [&str; 11] = [
-    "id", "ip", "port", "node", "data", "home", "dir", "cluster", "count", "seed", "flags",
-];
-/// The placeholders that the template of a node list may use.
-const LIST_PLACEHOLDERS: [&str; 6] = ["id", "ip", "port", "node", "data", "home"];
-/// Further placeholders for all templates, including those of lists. They are not reserved: files
-/// for earlier releases may have an option or a list of the same name, which takes precedence.
-const NODE_PLACEHOLDERS: [&str; 3] = ["host", "role", "index"];
-/// Further placeholders for all templates except those of lists. They are not reserved either.
-const CLUSTER_PLACEHOLDERS: [&str; 4] = [
-    // The directory that all nodes share.
-    "shared",
-    // The run's key prefix in an external cluster, and otherwise empty.
-    "prefix",
-    // The address and the host name of the first node in the node's group.
-    "first_ip",
-    "first_host",
-];
-
 /// The upper limit of `client.max_concurrent_requests`.
 const CONCURRENT_REQUESTS_MAX: u32 = 1024;
 
 /// Validates `description`, and returns the first error.
 pub(super) fn check(description: &Description) -> Result<(), SystemError> {
+    commands::check_commands(description)?;
     check_values(description)?;
     check_roles(description, None)?;
     operations::check_operations(description)?;
@@ -177,18 +162,7 @@ fn check_guarantees(description: &Description) -> Result<(), SystemError> {
 
 /// Checks that each template outside the lists uses only the placeholders that are available to it.
 fn check_templates(description: &Description) -> Result<(), SystemError> {
-    let user_defined = description
-        .lists
-        .keys()
-        .chain(description.options.keys())
-        .chain(port_names(description));
-    let common: BTreeSet<&str> = user_defined
-        .map(String::as_str)
-        .chain(PLACEHOLDERS)
-        .chain(NODE_PLACEHOLDERS)
-        .chain(CLUSTER_PLACEHOLDERS)
-        .collect();
-
+    let common = common_names(description);
     for Template { key, text } in description.templates() {
         let mut available = Vec::from_iter(common.iter().copied());
         available.extend(subject_placeholders(&key));
@@ -221,16 +195,6 @@ fn check_list_entries(description: &Description) -> Result<(), SystemError> {
         }
     }
     Ok(())
-}
-
-/// Returns the names in the `ports` of all roles.
-fn port_names(description: &Description) -> BTreeSet<&String> {
-    BTreeSet::from_iter(
-        description
-            .roles
-            .values()
-            .flat_map(|role| role.ports.keys()),
-    )
 }
 
 /// Rejects configuration files outside the run directory. They would never be removed, and an

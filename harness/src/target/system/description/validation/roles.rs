@@ -38,6 +38,11 @@ pub(in crate::target::system::description) fn check_roles(
     roles
         .iter()
         .try_for_each(|role| check_role(description, role))?;
+    if description.has_literal_commands()
+        && let Some(nodes) = nodes.filter(|nodes| u32::from(*nodes) != count)
+    {
+        bail!("commands: the target has {count} nodes, but `nodes` is {nodes}; remove `nodes`");
+    }
     if let Some(nodes) = nodes.filter(|nodes| u32::from(*nodes) < description.min_role_nodes()) {
         bail!("roles: they do not fit into {nodes} nodes");
     }
@@ -53,6 +58,8 @@ fn check_role(description: &Description, role: &Role) -> Result<(), SystemError>
     // Without [roles], the only role has all nodes of the smallest cluster.
     let count = if description.has_roles() {
         role.count()
+    } else if description.has_literal_commands() {
+        description.default_nodes().try_into().unwrap_or(u16::MAX)
     } else {
         role.count()
             .max(description.min_nodes.try_into().unwrap_or(u16::MAX))
@@ -85,6 +92,8 @@ fn check_role(description: &Description, role: &Role) -> Result<(), SystemError>
     {
         let key = if description.has_roles() {
             "count"
+        } else if description.has_literal_commands() {
+            bail!("available: {needed} exceeds the {count} nodes of `commands`; lower it");
         } else {
             "min_nodes"
         };
@@ -106,10 +115,11 @@ fn check_role(description: &Description, role: &Role) -> Result<(), SystemError>
 }
 
 /// Returns true if `role` must declare a port. A role in a container needs one only if a client
-/// program connects to it, because the container shows whether it is up.
+/// program connects to it, because the container shows whether it is up. The ports of `commands`
+/// have their own rules.
 fn needs_port(description: &Description, role: &Role) -> bool {
     let has_clients = role.serves_clients() && !description.test_commands;
-    role.image.is_none() || has_clients
+    !description.has_literal_commands() && (role.image.is_none() || has_clients)
 }
 
 /// Validates `partial_partitions` and `max_nodes`.
