@@ -25,6 +25,16 @@ pub(crate) trait Interceptor: Send {
     }
 }
 
+/// Passes the calls of the calling thread, and of whatever it starts, to `interceptor`.
+pub(crate) fn filter_this_thread(interceptor: Box<dyn Interceptor>) -> io::Result<()> {
+    let is_required = true;
+    match filter(vec![interceptor], is_required)?.install() {
+        // The thread has entered before, or has inherited the listener from one that has.
+        Err(error) if error.kind() == io::ErrorKind::ResourceBusy => Ok(()),
+        result => result,
+    }
+}
+
 /// Returns a [`Filter`] that passes each call to the `interceptors` whose rules match it. Unless
 /// `is_required` is true, a process in which the filter cannot be installed runs without it.
 pub(crate) fn filter(

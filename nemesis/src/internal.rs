@@ -43,6 +43,7 @@ pub use crate::{
     mark::Mark,
     network::{
         gates::Gates,
+        localhost::{Localhost, PortConflict},
         relay::{
             Relay,
             denial::{Denial, SocketInterface},
@@ -53,6 +54,7 @@ pub use crate::{
         FaultEffect,
         confirmation::{Cause, Confirmation},
     },
+    routing::{InterceptingDisks, route_localhost},
     sandbox::{
         guard::{enter_unprivileged, namespace_obstacle},
         outside::{OutsideProcess, OutsideView},

@@ -68,6 +68,7 @@ mod probe;
 pub mod process;
 mod process_tree;
 pub mod proof;
+mod routing;
 pub mod sandbox;
 pub mod scenario;
 pub mod schedule;

@@ -16,11 +16,14 @@
 //! To *heal* a fault is to remove it. Each fault counts the packets that it affects, and these
 //! counters *confirm* it: they show that it had an effect.
 
+mod argument;
 mod backend;
 mod backoff;
 mod endpoint;
 pub(crate) mod gates;
+mod held_socket;
 mod iptables;
+pub(crate) mod localhost;
 mod namespace;
 mod netlink;
 mod orphan;

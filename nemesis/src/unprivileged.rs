@@ -10,7 +10,7 @@ use crate::{
     disk::SeccompDisks,
     fault::{DiskFaultKind, FaultKind, FaultSpec, properties::NetworkFeature},
     mark::Mark,
-    network::{NetworkError, Relay},
+    network::{NetworkError, Relay, localhost::Localhost},
 };
 
 /// The reason why a fault of the simulated disk is impossible.
@@ -18,7 +18,8 @@ pub(crate) const NEEDS_FUSE: &str = "it needs the simulated disk, and so namespa
 
 /// Creates the network for `nodes` nodes. `mark` is the tag that identifies the run's processes. A
 /// process can have only one seccomp listener, so the network also passes each node's system calls
-/// to the backends for `disks` and `clocks`.
+/// to the backends for `disks` and `clocks`. With `localhost`, the nodes reach each other on
+/// loopback addresses.
 ///
 /// # Errors
 ///
@@ -28,8 +29,9 @@ pub fn create_relay(
     nodes: u16,
     disks: Option<Arc<SeccompDisks>>,
     clocks: Option<Arc<VdsoClocks>>,
+    localhost: Option<&Arc<Localhost>>,
 ) -> Result<Relay, NetworkError> {
-    Relay::create(mark, nodes, move |node| {
+    Relay::create(mark, nodes, localhost, move |node| {
         let disk = disks.as_ref().and_then(|disks| disks.interceptor(node));
         let clock = clocks.as_ref().and_then(|clocks| clocks.interceptor(node));
         disk.into_iter().chain(clock).collect()

@@ -7,12 +7,11 @@ use crate::target::image::{Watched, WatchedDisks};
 use ordeal_nemesis::Node;
 use ordeal_nemesis::clock::VdsoClocks;
 use ordeal_nemesis::disk::{DiskBackend, Disks, FileSystem, FuseDisks, LoopDisks, SeccompDisks};
-use ordeal_nemesis::process::Prepare;
+use ordeal_nemesis::internal::InterceptingDisks;
 use ordeal_nemesis::sandbox::Sandbox;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
-use std::process::Command;
 use std::sync::Arc;
 
 /// The disk backend that a run uses.
@@ -46,15 +45,15 @@ impl fmt::Display for DiskKind {
 }
 
 impl DiskKind {
-    /// Creates the backend, and the hook that attaches it to a node's command.
+    /// Creates the backend. Returns it a second time if it must intercept the nodes' system calls.
     pub(super) fn create(
         self,
         plan: &Plan,
         sandbox: &Sandbox,
         directory: &RunDirectory,
         clocks: Option<Arc<VdsoClocks>>,
-    ) -> Result<(Arc<dyn Disks>, Option<Prepare>), RunError> {
-        let (disks, prepare) = self.mount(plan, sandbox, directory, clocks)?;
+    ) -> Result<(Arc<dyn Disks>, Option<InterceptingDisks>), RunError> {
+        let (disks, intercepting) = self.mount(plan, sandbox, directory, clocks)?;
 
         // A container can also write outside its data directory. `WatchedDisks` needs to know those
         // places, including its mounts of `{shared}`, the directory that all nodes share.
@@ -70,18 +69,17 @@ impl DiskKind {
             };
             containers.insert(node, watched);
         }
-        Ok((Arc::new(WatchedDisks::new(disks, containers)), prepare))
+        Ok((Arc::new(WatchedDisks::new(disks, containers)), intercepting))
     }
 
-    /// Creates the backend of this kind, and the hook that runs before each start of a node if the
-    /// backend must intercept the node's system calls.
+    /// Creates the backend of this kind.
     fn mount(
         self,
         plan: &Plan,
         sandbox: &Sandbox,
         directory: &RunDirectory,
         clocks: Option<Arc<VdsoClocks>>,
-    ) -> Result<(Arc<dyn Disks>, Option<Prepare>), RunError> {
+    ) -> Result<(Arc<dyn Disks>, Option<InterceptingDisks>), RunError> {
         let paths = data_directories(plan, directory)?;
         Ok(match self {
             DiskKind::Fuse => {
@@ -94,11 +92,7 @@ impl DiskKind {
                     Some(clocks) => disks.with_clocks(clocks),
                     None => disks,
                 });
-                let hook_disks = disks.clone();
-                let prepare = move |node, command: &mut Command| {
-                    hook_disks.intercept_syncs(node, command, clocks.as_deref())
-                };
-                (disks, Some(Arc::new(prepare)))
+                (disks.clone(), Some(InterceptingDisks::Fuse(disks)))
             }
             DiskKind::Seccomp => {
                 let disks = seccomp_disks(plan, directory)?;
@@ -106,9 +100,7 @@ impl DiskKind {
                     Some(clocks) => disks.with_clocks(clocks),
                     None => disks,
                 });
-                let hook_disks = disks.clone();
-                let prepare = move |node, command: &mut Command| hook_disks.filter(node, command);
-                (disks, Some(Arc::new(prepare)))
+                (disks.clone(), Some(InterceptingDisks::Seccomp(disks)))
             }
             DiskKind::Real(file_system) => {
                 let disks = LoopDisks::mount(sandbox, paths, file_system, plan.disk_bytes())?;

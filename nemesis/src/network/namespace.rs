@@ -56,6 +56,15 @@ pub(super) trait SubstituteNamespace: Debug + Send + Sync {
     fn requested_address(&self, socket: &Row) -> Option<SocketAddr>;
 }
 
+/// The rewriting of localhost addresses in a real namespace.
+pub(super) trait Routing: Debug + Send + Sync {
+    /// Applies it to the calling thread and whatever that starts. This cannot be undone.
+    fn enter(&self) -> io::Result<()>;
+
+    /// Returns the address to which the node asked to bind `socket`, if it got another one.
+    fn requested_address(&self, socket: &Row) -> Option<SocketAddr>;
+}
+
 /// An anonymous network namespace. It exists as long as a handle, process or thread refers to it.
 /// Clones share their state, so replacing the namespace of one replaces it for all.
 #[derive(Debug, Clone)]
@@ -70,6 +79,7 @@ struct NamespaceHandle {
     /// `setns` needs a privilege even in that case.
     is_current: bool,
     substitute: Option<Arc<dyn SubstituteNamespace>>,
+    routing: Option<Arc<dyn Routing>>,
     /// The current boot of the node's machine, once it has lost power.
     boot: Option<Arc<Boot>>,
 }
@@ -82,8 +92,33 @@ impl NamespaceHandle {
                 .enter()
                 .map(|()| ENTERED_MARK.set(Some(substitute.mark()))),
             None if self.is_current => Ok(()),
-            None => Ok(setns(self.fd.as_ref(), CloneFlags::CLONE_NEWNET)?),
+            None => {
+                setns(self.fd.as_ref(), CloneFlags::CLONE_NEWNET)?;
+                self.routing.iter().try_for_each(|routing| routing.enter())
+            }
         }
+    }
+
+    fn spawn<T, F>(self, name: &str, work: F) -> io::Result<JoinHandle<T>>
+    where
+        T: Send + 'static,
+        F: FnOnce() -> T + Send + 'static,
+    {
+        let (entered, result) = mpsc::sync_channel(1);
+        let thread = Builder::new().name(name.to_owned()).spawn(move || {
+            let inside = self.enter();
+            let is_denied = inside.is_err();
+            // This cannot fail, because the receiver waits below.
+            let _ = entered.send(inside);
+            if is_denied {
+                // There is no `T` to return and the thread is never joined, so unwind without a
+                // panic message.
+                std::panic::resume_unwind(Box::new("not inside"));
+            }
+            work()
+        })?;
+        let exited = |_| io::Error::other("the thread exited before entering the namespace");
+        result.recv().map_err(exited)?.map(|()| thread)
     }
 }
 
@@ -123,7 +158,12 @@ impl Namespace {
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> io::Result<T> {
-        let thread = self.spawn("in a namespace", work)?;
+        // The backends' own work uses real addresses, so it needs no filter.
+        let handle = NamespaceHandle {
+            routing: None,
+            ..self.handle()
+        };
+        let thread = handle.spawn("in a namespace", work)?;
         let result = thread.join().expect("work in a namespace does not panic");
         // `work` may have opened sockets, which a substitute must learn about.
         self.refresh();
@@ -165,6 +205,7 @@ impl Namespace {
             renewals,
             is_current: false,
             substitute: None,
+            routing: None,
             boot: None,
         };
         Ok(Self(Arc::new(Mutex::new(handle))))
@@ -184,6 +225,11 @@ impl Namespace {
         let namespace = Self::of_this_thread()?;
         lock(&namespace.0).substitute = Some(substitute);
         Ok(namespace)
+    }
+
+    /// Applies `routing` to all threads that enter the namespace later.
+    pub(super) fn set_routing(&self, routing: Arc<dyn Routing>) {
+        lock(&self.0).routing = Some(routing);
     }
 
     /// Returns the mark of the node's processes, if there is no real namespace to identify them.
@@ -214,7 +260,8 @@ impl Namespace {
     pub fn listening_addresses(&self) -> io::Result<Vec<SocketAddr>> {
         let read = || read_table("tcp", Some(LISTENING));
         let mut addresses = Vec::new();
-        if let Some(substitute) = self.handle().substitute {
+        let handle = self.handle();
+        if let Some(substitute) = handle.substitute {
             // The caller may connect next, so the substitute must know the same sockets.
             let sockets = read()?;
             substitute.refresh();
@@ -224,7 +271,13 @@ impl Namespace {
                     .filter_map(|row| substitute.requested_address(row)),
             );
         } else {
-            addresses.extend(self.run(read)??.iter().map(|row| row.bound));
+            let requested = |row| handle.routing.as_ref()?.requested_address(row);
+            let sockets = self.run(read)??;
+            addresses.extend(
+                sockets
+                    .iter()
+                    .map(|row| requested(row).unwrap_or(row.bound)),
+            );
         }
         addresses.sort();
         addresses.dedup();
@@ -300,22 +353,7 @@ impl Namespace {
         T: Send + 'static,
         F: FnOnce() -> T + Send + 'static,
     {
-        let handle = self.handle();
-        let (entered, result) = mpsc::sync_channel(1);
-        let thread = Builder::new().name(name.to_owned()).spawn(move || {
-            let inside = handle.enter();
-            let is_denied = inside.is_err();
-            // This cannot fail, because the receiver waits below.
-            let _ = entered.send(inside);
-            if is_denied {
-                // There is no `T` to return and the thread is never joined, so unwind without a
-                // panic message.
-                std::panic::resume_unwind(Box::new("not inside"));
-            }
-            work()
-        })?;
-        let exited = |_| io::Error::other("the thread exited before entering the namespace");
-        result.recv().map_err(exited)?.map(|()| thread)
+        self.handle().spawn(name, work)
     }
 
     /// Configures `command` to start inside the namespace, with all signals unblocked and at their

@@ -14,7 +14,6 @@
 //! reorder or corrupt a packet. In names, a *cut* is a partition and a *shaping* a packet fault.
 
 mod address;
-mod argument;
 mod connection;
 mod datagrams;
 pub(crate) mod denial;
@@ -47,6 +46,7 @@ use self::{
 };
 use super::{
     Namespace, Network, NetworkError, PacketFaultId, PacketSeed, PartitionId,
+    localhost::{Localhost, translator::Translator},
     sockets::{ESTABLISHED, read_table},
     switch::FaultTable,
     tap::Tap,
@@ -88,10 +88,12 @@ impl Relay {
 
     /// Creates a network of `nodes` nodes. `mark` is the tag that the run's processes inherit, by
     /// which they can be found. A process can have only one seccomp listener, so the relay also
-    /// installs the node's other system call handlers, which `other_handlers` returns.
+    /// installs the node's other system call handlers, which `other_handlers` returns. With
+    /// `localhost`, the nodes reach each other on loopback addresses.
     pub(crate) fn create(
         mark: Mark,
         nodes: u16,
+        localhost: Option<&Arc<Localhost>>,
         other_handlers: impl Fn(Node) -> Vec<Box<dyn Interceptor>> + Clone + Send + Sync + 'static,
     ) -> Result<Self, NetworkError> {
         let faults = FaultTable::new(nodes)?;
@@ -113,7 +115,13 @@ impl Relay {
 
             let machine: Arc<[_]> = machine_addresses().into();
             let broadcasts: Arc<[_]> = multicast::broadcast_addresses(block).into();
+            let addresses: Arc<[_]> = Node::first(nodes)
+                .map(|node| block.public(node.into()))
+                .collect();
             let namespaces = Node::first(nodes).map(|node| {
+                let translator = localhost.map(|localhost| {
+                    Translator::new(Arc::clone(localhost), node, Arc::clone(&addresses))
+                });
                 let other_handlers = other_handlers.clone();
                 Namespace::with_substitute(Arc::new(Redirector {
                     node: node.into(),
@@ -124,6 +132,7 @@ impl Relay {
                     engine: Arc::clone(&engine),
                     others: Arc::new(move || other_handlers(node)),
                     sockets: BTreeMap::new(),
+                    translator,
                 }))
             });
 

@@ -8,6 +8,7 @@ use std::{
 };
 
 use nix::sys::socket::{AddressFamily, SockFlag, SockProtocol, SockType, socket};
+use rustix::process::Pid;
 
 // TCP states, as the tables print them.
 pub(super) const ESTABLISHED: &str = "01";
@@ -71,10 +72,25 @@ pub(super) fn listening() -> io::Result<Vec<SocketAddrV4>> {
     Ok(rows.iter().map(|row| row.local).collect())
 }
 
+/// Returns the sockets of `protocol` in the network namespace of `process`.
+pub(super) fn read_table_of(process: Pid, protocol: Protocol) -> io::Result<Vec<Row>> {
+    let name = match protocol {
+        Protocol::Tcp => "tcp",
+        Protocol::Udp => "udp",
+    };
+    let text = both_families(&format!("/proc/{process}/net/{name}"))?;
+    Ok(text.lines().filter_map(|line| row(line, None)).collect())
+}
+
 /// Returns the text of the IPv4 and IPv6 tables of `protocol` ("tcp" or "udp"), with one socket per
 /// line.
 pub(super) fn table(protocol: &str) -> io::Result<String> {
-    let read = |suffix| fs::read_to_string(format!("/proc/thread-self/net/{protocol}{suffix}"));
+    both_families(&format!("/proc/thread-self/net/{protocol}"))
+}
+
+/// Returns the text of the IPv4 table at `path`, followed by that of its IPv6 counterpart.
+fn both_families(path: &str) -> io::Result<String> {
+    let read = |suffix| fs::read_to_string(format!("{path}{suffix}"));
     // Servers that listen on `::` appear in the IPv6 table, which a kernel without IPv6 lacks.
     match read("6") {
         Err(error) if error.kind() == io::ErrorKind::NotFound => read(""),

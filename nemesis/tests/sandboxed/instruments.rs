@@ -239,7 +239,14 @@ fn behind_the_relay(program: &Program) -> String {
         SlowFsync(Duration::ZERO),
     ];
     let disks = Arc::new(SeccompDisks::new(paths(&data), &faults.into()).unwrap());
-    let relay = create_relay(support::mark_in_sandbox(), 1, Some(disks), clocks.clone()).unwrap();
+    let relay = create_relay(
+        support::mark_in_sandbox(),
+        1,
+        Some(disks),
+        clocks.clone(),
+        None,
+    )
+    .unwrap();
     let options = SpawnOptions {
         prepare: None,
         clocks,

@@ -7,6 +7,7 @@ mod disk;
 mod doctor;
 mod injection;
 mod instruments;
+mod localhost;
 mod network;
 mod power;
 mod process;
@@ -29,6 +30,7 @@ fn main() -> ExitCode {
         doctor::cases(),
         injection::cases(),
         instruments::cases(),
+        localhost::cases(),
         network::cases(),
         power::cases(),
         process::cases(),

@@ -23,7 +23,7 @@ use crate::target::{ClientError, NODE_IP_VARIABLE, NodeSpec};
 use ordeal_nemesis::Node;
 use ordeal_nemesis::clock::{Clocks, VdsoClocks};
 use ordeal_nemesis::disk::{DiskError, Disks};
-use ordeal_nemesis::internal::{Denial, Mark, Relay, create_relay};
+use ordeal_nemesis::internal::{Denial, Localhost, Mark, Relay, create_relay, route_localhost};
 use ordeal_nemesis::network::{Backend, Network};
 use ordeal_nemesis::process::{NodeCommand, Processes, SpawnOptions, UnexpectedExit};
 use ordeal_nemesis::sandbox::Sandbox;
@@ -84,9 +84,10 @@ impl Site for LocalSite {
         let clocks = || Arc::new(VdsoClocks::new(Node::first(nodes)));
         let clocks = plan.sets_clocks().then(clocks);
 
+        let localhost = shared_localhost(plan, setting);
+
         // Without namespaces, the relay needs the disk backend, which is therefore created first.
         let mut disks = None;
-        let mut prepare = None;
         let mut relay = None;
         let network: Arc<dyn Network> = match &self.isolation {
             Isolation::Namespaces(sandbox, backend) => backend
@@ -96,7 +97,8 @@ impl Site for LocalSite {
                 let seccomp = disk_kind.map(|_| seccomp_disks(plan, &directory).map(Arc::new));
                 let seccomp = seccomp.transpose()?;
                 disks = seccomp.clone().map(|seccomp| seccomp as Arc<dyn Disks>);
-                let created = create_relay(*mark, nodes, seccomp, clocks.clone())?;
+                let created =
+                    create_relay(*mark, nodes, seccomp, clocks.clone(), localhost.as_ref())?;
                 let created = Arc::new(created);
                 relay = Some(created.clone());
                 created
@@ -105,15 +107,26 @@ impl Site for LocalSite {
 
         let addresses = addresses(&*network);
         prepare_files(plan, setting, &addresses)?;
+        if let Some(localhost) = &localhost {
+            let port = |ip: &Ipv4Addr| setting.parts.driver.address(*ip).port();
+            localhost.set_client_ports(&Vec::from_iter(addresses.iter().map(port)));
+        }
         let event_files = EventFiles::create(plan, &directory, &watchers.cluster.protocol_traps)?;
         let mut commands = commands(plan, setting, &addresses)?;
 
         // In namespaces, nodes get their own mounts. Otherwise they share this machine's ports.
         let mut shared_memory = None;
+        let mut prepare = None;
         if let Isolation::Namespaces(sandbox, _) = &self.isolation {
             shared_memory = own_shared_memory(plan, &commands);
             let create = |kind: DiskKind| kind.create(plan, sandbox, &directory, clocks.clone());
-            (disks, prepare) = disk_kind.map(create).transpose()?.unzip();
+            let (created, intercepting) = disk_kind.map(create).transpose()?.unzip();
+            disks = created;
+            let (intercepting, clocks) = (intercepting.flatten(), clocks.clone());
+            prepare = match &localhost {
+                Some(shared) => Some(route_localhost(shared, &*network, intercepting, clocks)),
+                None => intercepting.map(|disks| disks.into_hook(clocks)),
+            };
         } else {
             for (command, ip) in commands.values_mut().zip(addresses) {
                 check_port(setting.parts.driver.address(ip)).map_err(RunError::Unfit)?;
@@ -124,7 +137,7 @@ impl Site for LocalSite {
         let disks = disks.map(|disks| ReportedDisks::wrap(disks, directory.clone()));
 
         let machines = machines(plan, &commands);
-        let prepare = backoff::with_backoff_hook(plan, &network, prepare.flatten());
+        let prepare = backoff::with_backoff_hook(plan, &network, prepare);
         let options = SpawnOptions {
             prepare: Some(event_files.with_variable(prepare)),
             clocks: clocks.clone(),
@@ -228,6 +241,19 @@ impl Deployment for LocalMachines {
         self.event_files.unmount();
         self.disks.iter().try_for_each(|disks| disks.unload())
     }
+}
+
+/// Returns the table of the nodes' ports, if their commands were written for one machine.
+fn shared_localhost(plan: &Plan, setting: &RunSetting) -> Option<Arc<Localhost>> {
+    if !plan.cluster.system.as_ref()?.has_literal_commands() {
+        return None;
+    }
+    let error = setting.declaration_error.clone();
+    Some(Localhost::new(move |conflict| {
+        error.raise(format!(
+            "{conflict}; give each node its own port in `commands`"
+        ));
+    }))
 }
 
 /// Adds the socket calls that the relay has refused to the message of `exit`, because they may be

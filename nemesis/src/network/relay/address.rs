@@ -138,6 +138,19 @@ impl Block {
         Some(self.at(node, receiver))
     }
 
+    /// Returns the public address of the endpoint to which `address` leads, or else `address`.
+    pub(super) fn published(self, address: IpAddr) -> IpAddr {
+        match address.to_canonical() {
+            IpAddr::V4(ip) => self.owner(ip).map_or(ip, |owner| self.public(owner)).into(),
+            IpAddr::V6(ip) => ip.into(),
+        }
+    }
+
+    /// Returns the address that `node` binds in place of 127.0.0.1.
+    pub(super) fn localhost(self, node: Endpoint) -> Ipv4Addr {
+        self.at(node, LOCAL_V4)
+    }
+
     /// Returns the place that `node` means by `address`.
     pub(super) fn destination(
         self,

@@ -6,13 +6,15 @@
 
 use std::{
     collections::BTreeMap,
-    fs,
     net::{IpAddr, Ipv4Addr, SocketAddr},
-    os::unix::fs::{FileExt as _, MetadataExt as _},
 };
 
 use crate::{
-    network::sockets::{LISTENING, Protocol, read_table},
+    network::{
+        argument::{int_option, v6_only_rule},
+        held_socket::socket_of,
+        sockets::{LISTENING, Protocol, read_table},
+    },
     node::Endpoint,
     sys::{CallRule, Syscall},
 };
@@ -40,13 +42,13 @@ impl PortOption {
 
     /// Returns the rule for the calls that set this option.
     pub(super) fn rule(self) -> CallRule {
-        let (level, name) = match self {
-            Self::ReuseAddress => (libc::SOL_SOCKET, libc::SO_REUSEADDR),
-            Self::ReusePort => (libc::SOL_SOCKET, libc::SO_REUSEPORT),
-            Self::V6Only => (libc::IPPROTO_IPV6, libc::IPV6_V6ONLY),
+        let name = match self {
+            Self::ReuseAddress => libc::SO_REUSEADDR,
+            Self::ReusePort => libc::SO_REUSEPORT,
+            Self::V6Only => return v6_only_rule(),
         };
         CallRule::from(libc::SYS_setsockopt)
-            .only_if(1, level)
+            .only_if(1, libc::SOL_SOCKET)
             .only_if(2, name)
     }
 }
@@ -115,14 +117,10 @@ impl Ports {
 
     /// Records the value that `call` gives to `option`, if it can be read.
     pub(super) fn set_option(&mut self, option: PortOption, call: &Syscall) {
-        let mut value = [0_u8; 4];
-        let read = call
-            .memory()
-            .and_then(|memory| memory.read_exact_at(&mut value, call.args[3]));
-        let (Ok(()), Some((_, inode))) = (read, socket_of(call)) else {
+        let (Some(value), Some((_, inode))) = (int_option(call), socket_of(call)) else {
             return;
         };
-        let is_enabled = u32::from_ne_bytes(value) != 0;
+        let is_enabled = value != 0;
         let socket = self.socket(inode);
         match option {
             PortOption::ReuseAddress => socket.reuses_address = is_enabled,
@@ -179,16 +177,4 @@ pub(super) fn with_port(address: SocketAddr, inode: u64) -> Option<SocketAddr> {
     let sockets = read_table("udp", None).ok()?;
     let socket = sockets.iter().find(|socket| socket.inode == inode)?;
     Some(SocketAddr::new(address.ip(), socket.local.port()))
-}
-
-/// Returns the protocol and the inode of the socket in the first argument of `call`. Any protocol
-/// other than TCP is treated like UDP.
-pub(super) fn socket_of(call: &Syscall) -> Option<(Protocol, u64)> {
-    let descriptor = call.args[0] & u64::from(u32::MAX);
-    let path = format!("/proc/{}/fd/{descriptor}", call.thread);
-    let mut name = [0; 32];
-    let length = rustix::fs::getxattr(&path, "system.sockprotoname", &mut name).ok()?;
-    let is_tcp = name[..length].windows(3).any(|part| part == b"TCP");
-    let protocol = if is_tcp { Protocol::Tcp } else { Protocol::Udp };
-    Some((protocol, fs::metadata(path).ok()?.ino()))
 }

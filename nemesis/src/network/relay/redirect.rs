@@ -19,16 +19,18 @@ use std::{
 
 use super::{
     address::{Block, Destination},
-    argument::{Argument, answer},
     denial::SocketInterface::{self, InaccessibleProcess, Multicast, UnboundListen},
     engine::Shared,
     multicast::{is_group, join_rules},
-    ports::{Binding, PortOption, SOCKETS_MAX, socket_of, with_port},
+    ports::{Binding, PortOption, SOCKETS_MAX, with_port},
 };
 use crate::{
-    intercept::{Interceptor, filter},
+    intercept::{Interceptor, filter, filter_this_thread},
     mark::Mark,
     network::{
+        argument::{Argument, answer, destinations, sending_rules},
+        held_socket::{HeldSocket, socket_of},
+        localhost::translator::{Route, Translator},
         namespace::SubstituteNamespace,
         sockets::{Protocol, Row},
     },
@@ -60,16 +62,15 @@ pub(super) struct Redirector {
     /// - An address with port 0: that IP address, with the port that the kernel chose (UDP only).
     /// - Any other address: exactly that address.
     pub(super) sockets: BTreeMap<u64, Option<SocketAddr>>,
+    /// The view of localhost, if the nodes share it.
+    pub(super) translator: Option<Translator>,
 }
 
 impl SubstituteNamespace for Redirector {
     fn enter(&self) -> io::Result<()> {
-        let is_required = true;
-        match filter(vec![Box::new(self.clone())], is_required)?.install() {
-            // The thread has inherited the node's seccomp listener.
-            Err(error) if error.kind() == io::ErrorKind::ResourceBusy => Ok(()),
-            result => result,
-        }
+        let mut visitor = self.clone();
+        visitor.translator = self.translator.as_ref().map(Translator::for_visitor);
+        filter_this_thread(Box::new(visitor))
     }
 
     fn contain(&self, command: &mut Command) -> io::Result<()> {
@@ -112,20 +113,12 @@ impl Interceptor for Redirector {
             libc::SYS_bind,
             libc::SYS_listen,
             libc::SYS_connect,
-            libc::SYS_sendmmsg,
             libc::SYS_getsockname,
-        ];
-        let conditional = [
-            // Argument 5 is the length of the address.
-            CallRule::from(libc::SYS_sendto).unless(5, 0),
-            // Argument 2 holds the flags. `HANDOVER` marks the call that sends the seccomp listener
-            // to ordeal, which cannot reply before it has received that.
-            CallRule::from(libc::SYS_sendmsg).unless(2, sys::HANDOVER.bits()),
         ];
         always
             .map(CallRule::from)
             .into_iter()
-            .chain(conditional)
+            .chain(sending_rules())
             .chain(PortOption::ALL.map(PortOption::rule))
             .chain(join_rules())
             .collect()
@@ -155,35 +148,26 @@ impl Interceptor for Redirector {
 impl Redirector {
     /// Rewrites the addresses that `call` passes in, and returns the reply to it.
     fn decide(&mut self, call: &Syscall) -> io::Result<SyscallReply> {
-        let [_, second, third, fourth, fifth, sixth] = call.args;
-        let int = |argument: u64| argument & u64::from(u32::MAX);
         if call.number == libc::SYS_setsockopt {
             return Ok(self.set_option(call));
         }
 
         let memory = &call.memory()?;
-        // The calls that send yield the destination of each message, and the `MSG_*` flags.
-        let (arguments, flags) = match call.number {
+        // The calls that send yield their `MSG_*` flags.
+        let flags = match call.number {
             libc::SYS_listen | libc::SYS_getsockname => return Ok(self.inspect(memory, call)),
-            libc::SYS_sendto => (vec![Argument::read(memory, fifth, sixth)], fourth),
-            libc::SYS_sendmsg => (vec![Argument::of_message(memory, second)], third),
-            libc::SYS_sendmmsg => {
-                let count = int(third).min(libc::UIO_MAXIOV.unsigned_abs().into());
-                let size = size_of::<libc::mmsghdr>() as u64;
-                let headers = (0..count).map(|index| second.wrapping_add(index * size));
-                let arguments = headers.map(|header| Argument::of_message(memory, header));
-                (arguments.collect(), fourth)
-            }
+            libc::SYS_sendto | libc::SYS_sendmmsg => call.int(3),
+            libc::SYS_sendmsg => call.int(2),
             _ => return self.bind_or_connect(memory, call),
         };
 
         // With TCP Fast Open, a send would open a connection that bypasses `connect_tcp`. Fail as a
         // kernel does on which the feature is turned off.
-        if flags & u64::from(libc::MSG_FASTOPEN.unsigned_abs()) != 0 {
+        if flags & libc::MSG_FASTOPEN != 0 {
             return Ok(SyscallReply::Errno(libc::EOPNOTSUPP));
         }
 
-        for argument in arguments.iter().flatten() {
+        for argument in &destinations(memory, call) {
             if is_group(argument.address.ip(), &self.broadcasts) {
                 return Ok(self.deny(Multicast, libc::ENETUNREACH));
             }
@@ -201,14 +185,14 @@ impl Redirector {
         };
         match socket_of(call) {
             None => Ok(SyscallReply::Continue),
-            Some(socket) if call.number == libc::SYS_bind => self.bind(&argument, socket),
+            Some(socket) if call.number == libc::SYS_bind => self.bind(call, &argument, socket),
             Some((Protocol::Tcp, inode)) => self.connect_tcp(&argument, inode),
-            Some((Protocol::Udp, inode)) => self.connect_udp(&argument, inode),
+            Some((Protocol::Udp, inode)) => self.connect_udp(call, &argument, inode),
         }
     }
 
     /// Handles `setsockopt`.
-    fn set_option(&self, call: &Syscall) -> SyscallReply {
+    fn set_option(&mut self, call: &Syscall) -> SyscallReply {
         let Some(option) = PortOption::of(call) else {
             // The other intercepted options join a multicast group.
             return self.deny(Multicast, libc::ENODEV);
@@ -216,7 +200,12 @@ impl Redirector {
         lock(&self.engine).ports.set_option(option, call);
         match option {
             // Every address becomes an IPv4 address, which an IPv6-only socket could not use.
-            PortOption::V6Only => SyscallReply::FakeSuccess,
+            PortOption::V6Only => {
+                if let Some(translator) = &mut self.translator {
+                    translator.set_v6_only(call);
+                }
+                SyscallReply::FakeSuccess
+            }
             PortOption::ReuseAddress | PortOption::ReusePort => SyscallReply::Continue,
         }
     }
@@ -263,16 +252,21 @@ impl Redirector {
 
     fn bind(
         &mut self,
+        call: &Syscall,
         argument: &Argument<'_>,
         (protocol, inode): (Protocol, u64),
     ) -> io::Result<SyscallReply> {
         if is_group(argument.address.ip(), &self.broadcasts) {
             return Ok(self.deny(Multicast, libc::EADDRNOTAVAIL));
         }
-        let Some(ip) = self
-            .block
-            .bound(self.node, argument.address.ip(), &self.machine)
-        else {
+        let mut wanted = argument.address.ip();
+        if let Some(translator) = &mut self.translator
+            && let Some(socket) = HeldSocket::of(call)
+        {
+            let port = argument.address.port();
+            wanted = translator.bind(socket, SocketAddr::new(self.block.published(wanted), port));
+        }
+        let Some(ip) = self.block.bound(self.node, wanted, &self.machine) else {
             return Ok(SyscallReply::Errno(libc::EADDRNOTAVAIL));
         };
         let binding = Binding {
@@ -293,7 +287,7 @@ impl Redirector {
     fn connect_tcp(&mut self, argument: &Argument<'_>, inode: u64) -> io::Result<SyscallReply> {
         let port = argument.address.port();
         let block = self.block;
-        let ip = match self.destination(argument) {
+        let ip = match self.destination(Protocol::Tcp, argument) {
             Destination::Foreign => return Ok(SyscallReply::Continue),
             Destination::OwnOrMachine(addresses) => {
                 let mut engine = lock(&self.engine);
@@ -319,9 +313,32 @@ impl Redirector {
         ip.map_or(refusal, |ip| argument.replace(ip))
     }
 
-    fn destination(&self, argument: &Argument<'_>) -> Destination {
-        self.block
-            .destination(self.node, argument.address.ip(), &self.machine)
+    /// Returns the place that the node means by `argument`.
+    fn destination(&mut self, protocol: Protocol, argument: &Argument<'_>) -> Destination {
+        let block = self.block;
+        let ip = argument.address.ip();
+        let as_written = block.destination(self.node, ip, &self.machine);
+        let Some(translator) = &mut self.translator else {
+            return as_written;
+        };
+
+        let address = SocketAddr::new(block.published(ip), argument.address.port());
+        match translator.route(protocol, address) {
+            _ if as_written == Destination::Peer(Endpoint::Clients) => as_written,
+            Route::AsWritten => as_written,
+            Route::To(owner) if self.node == owner.into() => {
+                Destination::Own(block.reachable(self.node).into())
+            }
+            Route::To(owner) => Destination::Peer(owner.into()),
+            // The node's own sockets do not count here: it may have the same port on another
+            // loopback address, and must not mistake itself for a peer that has yet to start.
+            Route::Unowned(Ipv4Addr::LOCALHOST) => {
+                translator.note_own_address_written();
+                Destination::Own(vec![block.localhost(self.node)])
+            }
+            // This may be a program of the machine, such as a DNS resolver.
+            Route::Unowned(_) => Destination::Foreign,
+        }
     }
 
     /// Returns the node's public address, in the address family of `peer`.
@@ -350,9 +367,18 @@ impl Redirector {
     /// Connects a UDP socket. Programs do that, and then call `getsockname`, to learn the address
     /// at which others can reach them. The answer is therefore the node's public address, unless
     /// the program meant to connect to localhost.
-    fn connect_udp(&mut self, argument: &Argument<'_>, inode: u64) -> io::Result<SyscallReply> {
+    fn connect_udp(
+        &mut self,
+        call: &Syscall,
+        argument: &Argument<'_>,
+        inode: u64,
+    ) -> io::Result<SyscallReply> {
         if is_group(argument.address.ip(), &self.broadcasts) {
             return Ok(self.deny(Multicast, libc::ENETUNREACH));
+        }
+        if let Some(translator) = &mut self.translator {
+            let ip = self.block.published(argument.address.ip());
+            translator.connect_udp(call, SocketAddr::new(ip, argument.address.port()));
         }
         let reply = self.send(argument, inode)?;
         let peer = argument.address;
@@ -383,11 +409,12 @@ impl Redirector {
 
         let address = argument.address;
         let port = argument.address.port();
+        let destination = self.destination(Protocol::Udp, argument);
         let mut engine = lock(&self.engine);
         // An unbound socket of another node would receive this, at any address of the machine.
         engine.datagrams.sent.insert((self.node, port));
 
-        let ip = match self.destination(argument) {
+        let ip = match destination {
             Destination::Peer(to) => {
                 let route = (Edge::new(self.node, to), port);
                 engine.datagrams.addressed.insert(route);

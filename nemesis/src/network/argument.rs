@@ -3,11 +3,11 @@
 use std::{
     fs::File,
     io,
-    net::{IpAddr, Ipv4Addr, SocketAddr},
+    net::{IpAddr, SocketAddr},
     os::unix::fs::FileExt as _,
 };
 
-use crate::sys::SyscallReply;
+use crate::sys::{self, CallRule, Syscall, SyscallReply};
 
 /// An IP socket address in the memory of a process.
 pub(super) struct Argument<'a> {
@@ -42,7 +42,7 @@ impl<'a> Argument<'a> {
     }
 
     /// Reads the address of the `msghdr` at `pointer`.
-    pub(super) fn of_message(memory: &'a File, pointer: u64) -> Option<Self> {
+    fn of_message(memory: &'a File, pointer: u64) -> Option<Self> {
         // A `msghdr` begins with the address's pointer and length. A null pointer means no address.
         let mut words = [[0; 8]; 2];
         memory
@@ -55,17 +55,64 @@ impl<'a> Argument<'a> {
         Self::read(memory, name, length)
     }
 
-    /// Replaces the IP address, and lets the call continue.
-    pub(super) fn replace(&self, ip: Ipv4Addr) -> io::Result<SyscallReply> {
+    /// Replaces the IP address, and lets the call continue. Only an IPv6 address can be replaced by
+    /// another one.
+    pub(super) fn replace(&self, ip: impl Into<IpAddr>) -> io::Result<SyscallReply> {
         let write = |bytes: &[u8], offset| self.memory.write_all_at(bytes, self.pointer + offset);
         // The offsets are those of `sin_addr` and `sin6_addr`.
-        match self.address.ip() {
-            old if old.to_canonical() == ip => {}
-            IpAddr::V4(_) => write(&ip.octets(), 4)?,
-            IpAddr::V6(_) => write(&ip.to_ipv6_mapped().octets(), 8)?,
+        match (self.address.ip(), ip.into()) {
+            (old, new) if old.to_canonical() == new => {}
+            (IpAddr::V4(_), IpAddr::V4(new)) => write(&new.octets(), 4)?,
+            (IpAddr::V6(_), IpAddr::V4(new)) => write(&new.to_ipv6_mapped().octets(), 8)?,
+            (IpAddr::V6(_), IpAddr::V6(new)) => write(&new.octets(), 8)?,
+            (IpAddr::V4(_), IpAddr::V6(_)) => return Err(io::ErrorKind::InvalidInput.into()),
         }
         Ok(SyscallReply::Continue)
     }
+}
+
+/// Returns the rules for the calls that may send to an address.
+pub(super) fn sending_rules() -> [CallRule; 3] {
+    [
+        CallRule::from(libc::SYS_sendmmsg),
+        // Argument 5 is the length of the address.
+        CallRule::from(libc::SYS_sendto).unless(5, 0),
+        // Argument 2 holds the flags. `HANDOVER` marks the call that sends the seccomp listener to
+        // ordeal, which cannot reply before it has received that.
+        CallRule::from(libc::SYS_sendmsg).unless(2, sys::HANDOVER.bits()),
+    ]
+}
+
+/// Returns the rule for the calls that set `IPV6_V6ONLY`.
+pub(super) fn v6_only_rule() -> CallRule {
+    CallRule::from(libc::SYS_setsockopt)
+        .only_if(1, libc::IPPROTO_IPV6)
+        .only_if(2, libc::IPV6_V6ONLY)
+}
+
+/// Returns the IP addresses to which `call` connects or sends.
+pub(super) fn destinations<'a>(memory: &'a File, call: &Syscall) -> Vec<Argument<'a>> {
+    let [_, second, third, _, fifth, sixth] = call.args;
+    match call.number {
+        libc::SYS_connect => Vec::from_iter(Argument::read(memory, second, third)),
+        libc::SYS_sendto => Vec::from_iter(Argument::read(memory, fifth, sixth)),
+        libc::SYS_sendmsg => Vec::from_iter(Argument::of_message(memory, second)),
+        libc::SYS_sendmmsg => {
+            let count = (third & u64::from(u32::MAX)).min(libc::UIO_MAXIOV.unsigned_abs().into());
+            let size = size_of::<libc::mmsghdr>() as u64;
+            let headers = (0..count).map(|index| second.wrapping_add(index * size));
+            Vec::from_iter(headers.filter_map(|header| Argument::of_message(memory, header)))
+        }
+        _ => Vec::new(),
+    }
+}
+
+/// Returns the value that `call`, a `setsockopt`, gives to an integer option.
+pub(super) fn int_option(call: &Syscall) -> Option<i32> {
+    let mut value = [0; 4];
+    let memory = call.memory().ok()?;
+    memory.read_exact_at(&mut value, call.args[3]).ok()?;
+    Some(i32::from_ne_bytes(value))
 }
 
 /// Answers `getsockname` with `address`. `pointers` are its last two arguments: the caller's
