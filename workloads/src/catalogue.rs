@@ -17,6 +17,8 @@ use std::str::FromStr;
 
 #[allow(deprecated, reason = "released paths")]
 pub use crate::compat::aliases::{Mistake, NoWorkload};
+#[doc(hidden)]
+pub use crate::declined::is_declined_code;
 
 /// A class of incorrect system behavior that a workload may detect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,6 +53,27 @@ pub fn kind_of(f: &str, value: &Value) -> Kind {
 /// from an empty queue. Such an operation changed nothing.
 pub fn found_nothing(f: &str, result: &Value) -> bool {
     forms().any(|form| form.f == f && (form.found_nothing)(result))
+}
+
+/// Returns true if the operation `f` with the argument `value` has certainly changed the data,
+/// given that it returned `result`. A `cas` that returned false has not, and a `delete` may have
+/// met an absent key.
+#[doc(hidden)]
+pub fn has_changed(f: &str, value: &Value, result: &Value) -> bool {
+    let form = forms().find(|form| form.f == f);
+    let proves_change = form.and_then(|form| form.proves_change);
+
+    kind_of(f, value) == Kind::Write
+        && !found_nothing(f, result)
+        && proves_change.is_none_or(|is_proof| is_proof(result))
+}
+
+/// Returns true if `request` is a write that often succeeds without changing anything. Its workload
+/// also has writes that always change something.
+#[doc(hidden)]
+pub fn is_conditional(request: &Request) -> bool {
+    let proves_change = request.form().and_then(|form| form.proves_change);
+    proves_change.is_some() || request.takes_one()
 }
 
 impl Request {
@@ -311,6 +334,25 @@ mod tests {
             assert_eq!(Request::keyless(f, ()).takes_one(), f == "dequeue");
         }
         assert!(!found_nothing("enqueue", &Value::Null));
+    }
+
+    #[test]
+    fn only_some_results_prove_a_change() {
+        use serde_json::json;
+        for (f, result, expected) in [
+            ("write", json!(null), true),
+            ("read", json!(5), false),
+            ("cas", json!(true), true),
+            ("cas", json!(false), false),
+            ("delete", json!(null), false),
+            ("dequeue", json!(5), true),
+            ("dequeue", json!(null), false),
+            ("release", json!(false), false),
+            ("commit", json!(null), false),
+        ] {
+            let actual = has_changed(f, &Value::Null, &result);
+            assert_eq!(actual, expected, "{f} returned {result}");
+        }
     }
 
     #[test]

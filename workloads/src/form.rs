@@ -28,6 +28,9 @@ pub(crate) struct RequestForm {
     pub(crate) is_full_read: bool,
     /// Returns true for a result that means there was nothing to remove, so that nothing changed.
     pub(crate) found_nothing: fn(&Value) -> bool,
+    /// Returns true for a result that proves a change. It is `None` if every success does, unless
+    /// it `found_nothing`.
+    pub(crate) proves_change: Option<fn(&Value) -> bool>,
 }
 
 /// A constraint on the shape of a result.
@@ -56,6 +59,7 @@ impl RequestForm {
             may_be_declined: false,
             is_full_read: false,
             found_nothing: |_| false,
+            proves_change: None,
         }
     }
 
@@ -83,6 +87,15 @@ impl RequestForm {
     pub(crate) const fn removes_unless(self, found_nothing: fn(&Value) -> bool) -> Self {
         RequestForm {
             found_nothing,
+            ..self
+        }
+    }
+
+    /// Marks the request as a write that may succeed without changing anything. Only a result for
+    /// which `proves_change` holds rules that out.
+    pub(crate) const fn conditional(self, proves_change: fn(&Value) -> bool) -> Self {
+        RequestForm {
+            proves_change: Some(proves_change),
             ..self
         }
     }

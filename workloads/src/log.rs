@@ -66,7 +66,8 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
             "`null`. Marks the messages up to and including this offset as processed. The offsets \
              for a key only increase. `ordeal target check` commits one beyond the end of the log",
         )
-        .keyed(),
+        .keyed()
+        .conditional(|_| false),
         RequestForm::read(
             "committed",
             "null",

@@ -57,13 +57,15 @@ pub(crate) const SPEC: WorkloadSpec = WorkloadSpec {
             "`true`, or `false` if the register holds a different value. `[null,18]` expects an \
              absent key",
         )
-        .keyed(),
+        .keyed()
+        .conditional(|result| *result == true),
         RequestForm::write(
             "delete",
             "null",
             "`null`, even if the key is absent. Sent only with `client.deletes`",
         )
-        .keyed(),
+        .keyed()
+        .conditional(|_| false),
     ],
     share: Share::Always(6),
     detects: DetectionAxes::INCONSISTENT,

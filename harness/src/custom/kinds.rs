@@ -1,7 +1,7 @@
 //! Distinguishes the reads of a run from its writes.
 
 use super::definition::Definition;
-use ordeal_workloads::catalogue::{found_nothing, kind_of};
+use ordeal_workloads::catalogue::{found_nothing, has_changed, is_conditional, kind_of};
 use ordeal_workloads::{Kind, Request};
 use serde_json::Value;
 use std::sync::Arc;
@@ -41,6 +41,22 @@ impl OperationKinds {
         } else {
             self.kind(f, value)
         }
+    }
+
+    /// Returns true if the operation `f` with the argument `value` has certainly changed the data,
+    /// given that it returned `result`. Every successful write of a custom workload counts.
+    pub(crate) fn has_changed(&self, f: &str, value: &Value, result: &Value) -> bool {
+        match &self.0 {
+            None => has_changed(f, value, result),
+            Some(_) => self.kind(f, value) == Kind::Write,
+        }
+    }
+
+    /// Returns true if `request` is a write whose effect does not depend on the object's value, or
+    /// if its workload has no such writes.
+    pub(crate) fn is_plain_write(&self, request: &Request) -> bool {
+        self.kind(request.f, &request.value) == Kind::Write
+            && (self.is_custom() || !is_conditional(request))
     }
 
     /// Returns true if the result of `request` grows with the history.

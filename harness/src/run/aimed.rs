@@ -37,10 +37,11 @@ struct State {
     /// The number of orders in flight.
     pending: usize,
     ok: usize,
+    unchanged: usize,
     failed: usize,
     /// The keys that were written in the current round, which is one repetition of a theme's steps.
     written: BTreeSet<Key>,
-    /// The keys of the last acknowledged writes, latest first.
+    /// The keys of the last acknowledged writes that changed something, latest first.
     acknowledged: VecDeque<Key>,
 }
 
@@ -53,6 +54,17 @@ pub(super) struct Order {
     pub(super) read: Option<Request>,
     /// Whether the worker uses a very short timeout, so that it can take the next order.
     pub(super) is_brief: bool,
+}
+
+/// The way in which an [`Order`] has ended.
+#[derive(Clone, Copy)]
+pub(super) enum OrderOutcome {
+    /// Its read has succeeded, or its write has changed the data.
+    Succeeded,
+    /// Its writes were answered, but none is known to have changed the data.
+    ChangedNothing,
+    /// It has ended with an error or a timeout.
+    Failed,
 }
 
 impl AimedOrders {
@@ -79,6 +91,7 @@ impl AimedOrders {
         state.unsent.clear();
         state.pending = 0;
         state.ok = 0;
+        state.unchanged = 0;
         state.failed = 0;
 
         let batch = state.batch;
@@ -103,6 +116,7 @@ impl AimedOrders {
             unsent: state.unsent.len(),
             pending: state.pending,
             ok: state.ok,
+            unchanged: state.unchanged,
             failed: state.failed,
         }
     }
@@ -136,35 +150,51 @@ impl AimedOrders {
     }
 
     /// Counts the outcome of `order`, unless a later step has replaced it.
-    pub(super) fn complete(&self, order: &Order, is_ok: bool) {
+    pub(super) fn complete(&self, order: &Order, outcome: OrderOutcome) {
         let mut state = self.state.lock();
         if order.batch == state.batch {
             state.pending -= 1;
-            state.ok += usize::from(is_ok);
-            state.failed += usize::from(!is_ok);
+            match outcome {
+                OrderOutcome::Succeeded => state.ok += 1,
+                OrderOutcome::ChangedNothing => state.unchanged += 1,
+                OrderOutcome::Failed => state.failed += 1,
+            }
             if state.pending == 0 {
                 self.doorbell.ring();
             }
         }
     }
 
-    /// Records a `write` that begins or ends, whether or not it was aimed.
-    pub(super) fn note_write(&self, write: &Request, is_ok: bool) {
+    /// Records that `write` begins, whether or not it was aimed.
+    pub(super) fn note_write(&self, write: &Request) {
+        self.state.lock().written.extend(write.keys());
+    }
+
+    /// Records that `write` has changed the data, whether or not it was aimed.
+    pub(super) fn note_change(&self, write: &Request) {
         let mut state = self.state.lock();
+        // The write may have begun in an earlier round.
         state.written.extend(write.keys());
-        if is_ok {
-            for key in write.keys() {
-                state.acknowledged.retain(|other| *other != key);
-                state.acknowledged.push_front(key);
-            }
-            state.acknowledged.truncate(RECENT_KEYS);
+
+        for key in written_keys(write) {
+            state.acknowledged.retain(|other| *other != key);
+            state.acknowledged.push_front(key);
         }
+        state.acknowledged.truncate(RECENT_KEYS);
     }
 
     /// Forgets the keys that the previous round has written.
     pub(super) fn begin_round(&self) {
         self.state.lock().written.clear();
     }
+}
+
+/// Returns the keys of `write`, without those that a transaction only reads.
+fn written_keys(write: &Request) -> impl Iterator<Item = Key> + '_ {
+    write.keys().filter(move |key| {
+        let mut steps = write.value.as_array().into_iter().flatten();
+        write.key.is_some() || steps.any(|step| step[0] != "r" && step[1] == key.0)
+    })
 }
 
 /// The source of aimed reads. They are taken from the workload's final reads, but only those that a
@@ -213,6 +243,7 @@ impl<'a> AllowedReads<'a> {
 
 #[cfg(test)]
 mod tests {
+    use super::OrderOutcome::{Failed, Succeeded};
     use super::*;
     use crate::tests::plan;
 
@@ -235,13 +266,21 @@ mod tests {
         let workload = plan.load();
         let allowed = AllowedReads::new(&plan, &Times::default(), &*workload);
         let orders = AimedOrders::default();
-        for (key, is_ok) in [(1, true), (3, true), (2, true), (4, false)] {
-            orders.note_write(&Request::of("write", Key(key), 7), is_ok);
+        for key in [1, 3, 2] {
+            orders.note_change(&Request::of("write", Key(key), 7));
         }
-        orders.note_write(&Request::keyless("add", 8), true);
+        orders.note_write(&Request::of("write", Key(4), 7));
+        orders.note_change(&Request::keyless("add", 8));
         orders.place(Operations::Read, &[Node(1)], &allowed);
         let read = orders.try_take(Node(1), false).unwrap().read.unwrap();
         assert_eq!((read.f, read.key), ("read", Some(Key(2))));
+    }
+
+    #[test]
+    fn keys_that_a_transaction_only_reads_are_not_written() {
+        let steps = serde_json::json!([["r", 1, null], ["append", 2, 7], ["r", 3, null]]);
+        let transaction = Request::keyless("txn", steps);
+        assert_eq!(Vec::from_iter(written_keys(&transaction)), [Key(2)]);
     }
 
     #[test]
@@ -252,8 +291,8 @@ mod tests {
         };
         let orders = AimedOrders::default();
         orders.place(Operations::Writes(3), &[Node(1)], &allowed);
-        for is_ok in [false, true, false] {
-            orders.complete(&orders.try_take(Node(1), true).unwrap(), is_ok);
+        for outcome in [Failed, Succeeded, Failed] {
+            orders.complete(&orders.try_take(Node(1), true).unwrap(), outcome);
         }
         assert_eq!((orders.progress().ok, orders.progress().failed), (1, 2));
         orders.place(Operations::Read, &[Node(1)], &allowed);

@@ -5,7 +5,6 @@ use crate::custom::OperationKinds;
 use crate::store::{RunDirectory, StoreError};
 use ordeal_checker::history::{Event, EventKind, Time};
 use ordeal_nemesis::Node;
-use ordeal_workloads::Kind;
 use parking_lot::Mutex;
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -184,8 +183,7 @@ impl Counters {
         // A completion has the result but not the argument. The result can serve as both: only for
         // a transaction does the argument decide whether it writes, and its result repeats that.
         let Event { f, value, .. } = event;
-        if event.kind == EventKind::Ok && self.kinds.kind_of_success(f, value, value) == Kind::Write
-        {
+        if event.kind == EventKind::Ok && self.kinds.has_changed(f, value, value) {
             self.ok_writes.fetch_add(1, Relaxed);
         }
         if let (EventKind::Ok, Some(node)) = (event.kind, &event.node) {
@@ -206,7 +204,7 @@ impl Counters {
             .unwrap_or(0)
     }
 
-    /// Returns the number of acknowledged writes so far.
+    /// Returns the number of acknowledged writes so far that have changed the data.
     pub(crate) fn ok_writes(&self) -> u64 {
         self.ok_writes.load(Relaxed)
     }

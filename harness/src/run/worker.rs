@@ -32,6 +32,7 @@ use crate::target::{Client, ClientError, Reply, RequestContext};
 use crate::time::clock::RunClock;
 use ordeal_checker::history::{Event, EventKind, Outcome, Process, Time};
 use ordeal_nemesis::Node;
+use ordeal_workloads::catalogue::is_declined_code;
 use ordeal_workloads::internal::{DECLINED, is_on_lists};
 use ordeal_workloads::workload::Workload;
 use ordeal_workloads::{Kind, Request};
@@ -160,6 +161,8 @@ pub(crate) struct ClientSession {
     client: Option<(Duration, Box<dyn Client>)>,
     /// False if the last operation went to another shard than the one that steps wait for.
     was_in_focus: bool,
+    /// Whether the last operation failed because of its object's state, such as a held lock.
+    was_declined: bool,
     /// The latency of the last operation that succeeded.
     pub(super) latency: Option<Duration>,
 }
@@ -173,6 +176,7 @@ impl ClientSession {
             node,
             client: None,
             was_in_focus: true,
+            was_declined: false,
             latency: None,
         }
     }
@@ -312,13 +316,22 @@ impl ClientSession {
             responder.unwrap_or(self.node),
             Some(&reply),
         );
+
+        // A write that changed nothing does not show whether its shard accepts writes.
+        let kinds = &self.context.kinds;
+        self.was_declined =
+            matches!(reply.outcome, Outcome::Fail(_)) && is_declined_code(&reply.code);
+        let is_write = match reply.outcome.ok() {
+            Some(result) => kinds.has_changed(request.f, &request.value, result),
+            None => !is_read && !self.was_declined,
+        };
         self.was_in_focus = self.context.shards.note_operation(&Completion {
             request,
             shard: client.answering_shard(),
             node: node_at(responder.unwrap_or(self.node)),
             sent,
             ended: completed_at,
-            is_write: !is_read && reply.code != DECLINED,
+            is_write,
             is_ok: reply.outcome.ok().is_some(),
         });
 
@@ -326,11 +339,17 @@ impl ClientSession {
             let flag = &self.context.has_unknown_responder;
             flag.store(true, Ordering::Relaxed);
         }
+        if reply.outcome.ok().is_some() {
+            self.latency = Some(Duration::from_nanos(completed_at.0 - sent.0));
+        }
+        self.continue_after(&reply, client, deadline);
+        Ok(reply.outcome)
+    }
+
+    /// Keeps `client`, whose timeout is `deadline`, unless its `reply` ends the session.
+    fn continue_after(&mut self, reply: &Reply, client: Box<dyn Client>, deadline: Duration) {
         match &reply.outcome {
-            Outcome::Ok(_) => {
-                self.latency = Some(Duration::from_nanos(completed_at.0 - sent.0));
-                self.client = Some((deadline, client));
-            }
+            Outcome::Ok(_) => self.client = Some((deadline, client)),
             // The node has responded by declining, so the session can keep its connection.
             Outcome::Fail(_) if self.context.has_sessions && reply.code == DECLINED => {
                 self.client = Some((deadline, client));
@@ -340,7 +359,6 @@ impl ClientSession {
             // The operation may still take effect, so the worker continues as a new process.
             Outcome::Info(_) => self.process.0 += self.context.stride,
         }
-        Ok(reply.outcome)
     }
 
     /// Records the completion of `request`, or its invocation if there is no `reply`.

@@ -19,6 +19,7 @@ tests! {
     violation_names_the_episode_that_repeats_it,
     outage_is_a_violation_only_if_availability_is_declared,
     empty_dequeues_do_not_hide_an_outage,
+    mismatched_compare_and_sets_do_not_hide_an_outage,
     deadlock_gets_the_recovery_bound_only_once,
     decisive_outage_ends_the_run_at_once,
     slow_recovery_is_no_deadlock,
@@ -222,6 +223,22 @@ fn outage_is_a_violation_only_if_availability_is_declared() {
         assert_eq!(first["faults"][0]["id"], 2, "{outages:#}");
         assert_eq!(verdict["episode"]["theme"] == "mine", code == 3);
     }
+}
+
+fn mismatched_compare_and_sets_do_not_hide_an_outage() {
+    let results = Results::new();
+    let plan = results.plan(
+        "nodes = 3\nconcurrency = 3\nrate = 30\nrecovery_bound = '3s'\n[[episode]]\ntheme = 'cut'\n\
+         round = [{ steps = ['inject isolate n1', 'wait ok 2', 'heal all'] }]",
+    );
+    let behavior = Behavior {
+        needs_all_links: true,
+        guesses_mismatch: true,
+        ..Behavior::default()
+    };
+    let target = leaderless(&results, "available = 'majority'");
+    results.simulate_with(behavior, &[&plan, "--target", &target]);
+    assert!(results.json("course.json")["episodes"][0]["outage"].is_object());
 }
 
 fn empty_dequeues_do_not_hide_an_outage() {

@@ -1,6 +1,7 @@
 //! The step language, in scenarios and in themes. Only the exact controls need a real cluster.
 
-use crate::simulation::{Behavior, simulated};
+use crate::script::assert_contains;
+use crate::simulation::{Behavior, STALE_READS, simulated};
 use crate::{Finish, Results, ordeal, stdout, transcript};
 use std::collections::BTreeSet;
 
@@ -12,6 +13,9 @@ tests! {
     deposed_leader_that_has_not_stepped_down_can_campaign: Cluster(8),
     aimed_write_reaches_a_restarted_node: Cluster(5),
     flood_sends_more_writes_than_a_node_has_clients,
+    one_write_and_one_read_find_a_stale_leader,
+    write_step_sends_only_writes_that_change_the_data,
+    write_step_that_changes_nothing_is_missed,
     controls_run_in_a_theme: Cluster(10),
     controls_that_fall_short_are_recorded_in_their_round: Cluster(5),
     generated_round_is_stored_as_the_steps_that_it_took: Cluster(15),
@@ -180,6 +184,82 @@ fn flood_sends_more_writes_than_a_node_has_clients() {
     let flood = events.iter().rfind(|it| it["text"] == "flood 6 at n1");
     let outcome = &flood.unwrap()["message"];
     assert_eq!(outcome, "0 ok, 6 failed or timed out, 0 pending");
+}
+
+/// Returns the events of the latest run's history during the step with this `text`.
+fn events_during(results: &Results, text: &str) -> Vec<serde_json::Value> {
+    let mut steps = results.json_lines("faults.jsonl");
+    steps.retain(|event| event["text"] == text);
+    let [start, end] = [0, 1].map(|index| steps[index]["time_ns"].as_u64());
+
+    let mut history = results.json_lines("history.jsonl");
+    history.retain(|event| (start..=end).contains(&event["time"].as_u64()));
+    history
+}
+
+fn one_write_and_one_read_find_a_stale_leader() {
+    let plan = scenario(&[
+        "hold the workload",
+        "let $old = $leader",
+        "inject isolate $old",
+        "wait leader is not $old",
+        "write 1 at $leader",
+        "read at $old",
+        "heal all",
+        "wait 1s",
+        "resume the workload",
+    ]);
+    let results = Results::new();
+    let plan = results.plan(&plan.replace("'set'", "'register'"));
+
+    // The seed decides whether the client's next request is a `cas` that does not match.
+    for seed in 1..=10 {
+        let flags = [&plan, "--seed", &seed.to_string()];
+        let output = results.simulate_with(Behavior::with(STALE_READS), &flags);
+        assert_eq!(output.status.code(), Some(1), "{}", transcript(&output));
+    }
+}
+
+fn write_step_sends_only_writes_that_change_the_data() {
+    const STEP: &str = "write 12 at n1";
+    let plan = scenario(&[
+        "hold the workload",
+        "wait 10ms",
+        STEP,
+        "wait 10ms",
+        "resume the workload",
+    ]);
+    for (workload, write) in [("register", "write"), ("queue", "enqueue")] {
+        let plan = plan.replace("'set'", &format!("'{workload}'"));
+        let results = Results::new();
+        results.simulate_plan(Behavior::default(), &plan);
+
+        let events = events_during(&results, STEP);
+        let successes = events.iter().filter(|event| event["type"] == "ok");
+        let names = Vec::from_iter(successes.map(|event| &event["f"]));
+        assert_eq!(names, [write; 12]);
+    }
+}
+
+fn write_step_that_changes_nothing_is_missed() {
+    const STEP: &str = "write 1 at n1";
+    let plan = scenario(&[
+        "hold the workload",
+        "inject isolate n3",
+        STEP,
+        "heal all",
+        "resume the workload",
+    ]);
+    let behavior = Behavior {
+        declines_under_partitions: true,
+        ..Behavior::default()
+    };
+    let (results, output) = simulated(behavior, &plan.replace("'set'", "'bank'"), 2);
+
+    assert_contains(&stdout(&output), &["no write changed anything"]);
+    let events = events_during(&results, STEP);
+    let declined = events.iter().filter(|event| event["type"] == "fail");
+    assert_eq!(declined.count(), 10);
 }
 
 fn controls_run_in_a_theme() {

@@ -61,10 +61,33 @@ pub(super) fn aim(
     if progress == AimedProgress::default() && !nodes.is_empty() {
         return Ok("nothing sent: the workload has no such operation at this point".to_owned());
     }
-    Ok(format!(
-        "{} ok, {} failed or timed out, {} pending",
-        progress.ok, progress.failed, progress.pending
-    ))
+    outcome_of(progress)
+}
+
+/// Returns the outcome of a step whose operations have made this `progress`.
+fn outcome_of(progress: AimedProgress) -> Outcome {
+    let AimedProgress {
+        ok,
+        unchanged,
+        failed,
+        pending,
+        ..
+    } = progress;
+    let counts = format!("{ok} ok, {failed} failed or timed out, {pending} pending");
+    if unchanged == 0 {
+        return Ok(counts);
+    }
+
+    // A step may be meant to meet a node that refuses it or does not answer. But if the nodes work
+    // and nothing is written, the following steps would pass without testing anything.
+    if ok + failed + pending == 0 {
+        return Err(Break::Failed(
+            "no write changed anything, because the state of the objects forbade it; use a \
+             workload with unconditional writes, such as `register`"
+                .to_owned(),
+        ));
+    }
+    Ok(format!("{counts}, {unchanged} changed nothing"))
 }
 
 /// Returns true if `gate` faults hold back everything that `node` sends to other nodes.

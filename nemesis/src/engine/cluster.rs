@@ -206,8 +206,10 @@ pub struct AimedProgress {
     pub unsent: usize,
     /// Those that wait for their response.
     pub pending: usize,
-    /// Those that have succeeded.
+    /// Those that have succeeded. A write must also have changed the data.
     pub ok: usize,
+    /// The writes that were answered, but are not known to have changed the data.
+    pub unchanged: usize,
     /// Those that have ended with an error or a timeout.
     pub failed: usize,
 }

@@ -69,7 +69,7 @@ impl Policy {
 pub enum Successes {
     /// All that succeed.
     Operations,
-    /// The answered writes that were sent after the faults last changed.
+    /// The writes that were sent after the faults last changed, and have changed the data.
     FreshWrites,
 }
 

@@ -6,7 +6,7 @@
 
 use super::{ClientSession, RunPhase, WorkerControl, WorkerPace};
 use crate::custom::OperationKinds;
-use crate::run::aimed::Order;
+use crate::run::aimed::{Order, OrderOutcome};
 use crate::target::ClientError;
 use ordeal_checker::history::{Outcome, Reason};
 use ordeal_workloads::workload::Generator;
@@ -22,6 +22,8 @@ const BRIEF_PER_TIMEOUT: u32 = 20;
 const UNSTEERED_PERIOD: u32 = 4;
 /// The most requests that a worker passes over in search of one for the right shard.
 const PASSED_MAX: usize = 50;
+/// The most writes that a worker sends for one order, while they change nothing.
+const WRITES_MAX: usize = 10;
 
 /// The results of a worker that the final phase needs.
 pub(in crate::run) struct FinishedWorker {
@@ -30,12 +32,13 @@ pub(in crate::run) struct FinishedWorker {
     pub(in crate::run) cleanup: Vec<Request>,
 }
 
-/// Skips the reads before the next write of `requests`. A workload may have no writes, so after
-/// many reads any request will do.
+/// Skips the requests before the next plain write. A step does not wait for every response, so it
+/// must not depend on a write that may change nothing, such as a `cas`. A workload may have no
+/// writes, so after many requests any will do.
 fn next_write(requests: &mut dyn Generator, kinds: &OperationKinds) -> Request {
-    const SKIPPED_MAX: usize = 20;
+    const SKIPPED_MAX: usize = 50;
     let mut next = std::iter::repeat_with(|| requests.next_request()).take(SKIPPED_MAX);
-    let write = next.find(|request| kinds.kind(request.f, &request.value) == Kind::Write);
+    let write = next.find(|request| kinds.is_plain_write(request));
     write.unwrap_or_else(|| requests.next_request())
 }
 
@@ -93,7 +96,10 @@ struct Stream<'a> {
 /// The result of an operation, for the step that aimed it.
 #[derive(PartialEq, Eq)]
 enum Attempt {
+    /// A read has succeeded, or a write has changed the data.
     Succeeded,
+    /// It was sent as a write and answered, but may have changed nothing.
+    ChangedNothing,
     Failed,
     /// It failed early on an old connection, so it may never have reached the node.
     ///
@@ -103,15 +109,30 @@ enum Attempt {
 }
 
 impl Stream<'_> {
-    /// Performs the operation of `order`, and a second one if the first may not have arrived.
+    /// Performs the operation of `order`. Sends a second one if the first may not have arrived, and
+    /// further writes while they change nothing.
     async fn fulfill(&mut self, order: &Order) -> Result<(), ClientError> {
         let WorkerControl { aimed, stop, .. } = self.control;
         let mut attempt = self.perform(Some(order)).await?;
-        let is_awaited = aimed.is_current(order) && !stop.is_cancelled();
-        if attempt == Attempt::MetBrokenConnection && is_awaited {
+        let is_awaited = || aimed.is_current(order) && !stop.is_cancelled();
+        if attempt == Attempt::MetBrokenConnection && is_awaited() {
             attempt = self.perform(Some(order)).await?;
         }
-        aimed.complete(order, attempt == Attempt::Succeeded);
+
+        // Some workloads have only writes that the state may forbid, such as taking a lock.
+        for _ in 1..WRITES_MAX {
+            if attempt != Attempt::ChangedNothing || !is_awaited() {
+                break;
+            }
+            attempt = self.perform(Some(order)).await?;
+        }
+
+        let outcome = match attempt {
+            Attempt::Succeeded => OrderOutcome::Succeeded,
+            Attempt::ChangedNothing => OrderOutcome::ChangedNothing,
+            Attempt::Failed | Attempt::MetBrokenConnection => OrderOutcome::Failed,
+        };
+        aimed.complete(order, outcome);
         Ok(())
     }
 
@@ -120,7 +141,7 @@ impl Stream<'_> {
         self.requests.focus(&self.control.traffic.workloads());
         let request = match order.map(|order| &order.read) {
             // An ordered read does not come from the generator, which thus learns nothing of it.
-            Some(Some(read)) => return Ok(self.send(read, false).await?.0),
+            Some(Some(read)) => return Ok(self.send(read, order).await?.0),
             // An order without a read asks for a write.
             Some(None) => self.steered(next_write),
             None if self.own_turns.is_multiple_of(UNSTEERED_PERIOD) => self.requests.next_request(),
@@ -128,8 +149,7 @@ impl Stream<'_> {
         };
         self.own_turns = self.own_turns.wrapping_add(order.is_none().into());
 
-        let is_brief = order.is_some_and(|order| order.is_brief);
-        let (attempt, outcome) = self.send(&request, is_brief).await?;
+        let (attempt, outcome) = self.send(&request, order).await?;
         self.requests.learn(&request, &outcome);
 
         // A reader discards the requests that fell due while it waited for this response.
@@ -154,16 +174,17 @@ impl Stream<'_> {
         draw(&mut *self.requests, &context.kinds)
     }
 
-    /// Sends `request`, and counts its outcome for the steps that wait for traffic.
+    /// Sends `request`, for `order` if there is one, and counts its outcome for the steps that wait
+    /// for traffic.
     async fn send(
         &mut self,
         request: &Request,
-        is_brief: bool,
+        order: Option<&Order>,
     ) -> Result<(Attempt, Outcome<Value>), ClientError> {
         let session = &mut self.session;
         let mut deadline = session.context.deadline(request);
         // Never abandon a removal such as a dequeue: the element that it takes would count as lost.
-        if is_brief && !request.takes_one() {
+        if order.is_some_and(|order| order.is_brief) && !request.takes_one() {
             deadline /= BRIEF_PER_TIMEOUT;
         }
 
@@ -175,8 +196,9 @@ impl Stream<'_> {
         self.used_keys.extend(request.keys());
         // Note the keys before sending, so that a step can read them even while the write is
         // pending.
-        if session.context.kinds.kind(request.f, &request.value) == Kind::Write {
-            self.control.aimed.note_write(request, false);
+        let is_write = session.context.kinds.kind(request.f, &request.value) == Kind::Write;
+        if is_write {
+            self.control.aimed.note_write(request);
         }
 
         let was_connected = session.client.is_some();
@@ -184,26 +206,28 @@ impl Stream<'_> {
         let start = Instant::now();
         let outcome = session.invoke_within(request, phase, deadline).await?;
 
-        let is_ok = outcome.ok().is_some();
+        // A node can answer a write that changes nothing from its own state, like a read. That
+        // neither shows that the cluster accepts writes, nor gives a later read anything to find.
         let kinds = &session.context.kinds;
-        let kind = match outcome.ok() {
-            Some(result) => kinds.kind_of_success(request.f, &request.value, result),
-            None => kinds.kind(request.f, &request.value),
-        };
-        let is_write = kind == Kind::Write;
-        if is_ok && session.was_in_focus && (is_write || !session.context.has_writes) {
+        let result = outcome.ok();
+        let has_changed = result.is_some_and(|it| kinds.has_changed(request.f, &request.value, it));
+        let is_service = has_changed || (result.is_some() && !session.context.has_writes);
+        if is_service && session.was_in_focus {
             self.control.traffic.count(session.node(), sent);
         }
-        if is_write {
-            self.control.aimed.note_write(request, is_ok);
+        if has_changed {
+            self.control.aimed.note_change(request);
         }
 
         // A failure long before the timeout, on a connection that was already open, suggests that
         // the connection was dead and the request never arrived.
         let has_disconnected = was_connected && session.client.is_none();
         let is_early = start.elapsed() < deadline / 2;
+        let needs_change = order.is_some_and(|order| order.read.is_none());
         let attempt = match outcome {
+            Outcome::Ok(_) if needs_change && !has_changed => Attempt::ChangedNothing,
             Outcome::Ok(_) => Attempt::Succeeded,
+            Outcome::Fail(_) if needs_change && session.was_declined => Attempt::ChangedNothing,
             Outcome::Fail(_) if is_write => Attempt::Failed,
             _ if has_disconnected && is_early => Attempt::MetBrokenConnection,
             _ => Attempt::Failed,

@@ -62,6 +62,10 @@ pub(crate) struct Behavior {
     pub(crate) needs_all_links: bool,
     /// Whether a node that would not answer a dequeue reports an empty queue instead.
     pub(crate) guesses_empty_queue: bool,
+    /// Whether a node that would not answer a `cas` reports a mismatch instead.
+    pub(crate) guesses_mismatch: bool,
+    /// Whether every write is declined while a link is cut.
+    pub(crate) declines_under_partitions: bool,
     /// The time from which reads of registers return a value that no client wrote.
     pub(crate) invents_values_from: Option<Duration>,
     /// The additional time that each request takes.

@@ -153,6 +153,12 @@ impl World {
         if is_stalled && self.behavior.guesses_empty_queue && request.takes_one() {
             return Response::After(Duration::ZERO, Reply::ok(Value::Null));
         }
+        if is_stalled && self.behavior.guesses_mismatch && request.f == "cas" {
+            return Response::After(Duration::ZERO, Reply::ok(false));
+        }
+        if self.behavior.declines_under_partitions && !self.cuts.is_empty() && !request.is_read() {
+            return Response::After(Duration::ZERO, reply(None));
+        }
         if !self.send(Endpoint::Clients, node) || is_stalled {
             return Response::Pending;
         }
