@@ -49,6 +49,7 @@ use ordeal_checker::history::Time;
 use ordeal_nemesis::Node;
 use ordeal_nemesis::internal::{Denial, FaultReport};
 use serde::{Deserialize, Serialize};
+use std::num::NonZeroUsize;
 
 /// The result of the `denied_calls` check, which exists only if the sandbox without namespaces
 /// refused a node's socket call.
@@ -92,6 +93,12 @@ pub(crate) struct Convergence {
     pub(crate) elapsed_ms: u64,
     /// The number of reads on which the nodes still differed, or that a node did not answer.
     pub(crate) differing_reads: usize,
+    /// The number of those on which no difference was seen, because nodes did not answer.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) unanswered_reads: Option<NonZeroUsize>,
+    /// Whether the run's limit ended the wait.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_cut_short: bool,
 }
 
 /// The violations that a loss window permits. That is the time around a failure in which the target

@@ -99,18 +99,32 @@ impl Display for Closing {
 impl Display for Convergence {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let elapsed = duration(self.elapsed_ms);
-        match self.differing_reads {
-            0 => write!(
+        if self.differing_reads == 0 {
+            return write!(
                 f,
                 "the responding nodes agreed within {elapsed} of the end of the main phase"
-            ),
-            reads => write!(
-                f,
-                "no: {elapsed} after the main phase, the nodes still differed on {}; if they \
-                 need longer, raise --recovery-bound",
-                counted(reads, "read")
-            ),
+            );
         }
+
+        let unanswered = self.unanswered_reads.map_or(0, usize::from);
+        let differing = self.differing_reads.saturating_sub(unanswered);
+        let difference = format!("the nodes still differed on {}", counted(differing, "read"));
+        let silence = format!("not all nodes had answered {}", counted(unanswered, "read"));
+        let last_seen = match (differing, unanswered) {
+            (_, 0) => difference,
+            (0, _) => silence,
+            _ => format!("{difference}, and {silence}"),
+        };
+
+        let advice = if self.is_cut_short {
+            "--limit ended the wait, so raise it"
+        } else {
+            "if they need longer, raise --recovery-bound"
+        };
+        write!(
+            f,
+            "no: {elapsed} after the main phase, {last_seen}; {advice}"
+        )
     }
 }
 

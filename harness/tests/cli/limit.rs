@@ -1,13 +1,14 @@
 //! `--limit` bounds a whole run, and gives a verdict on what fitted into it.
 
 use crate::script::{assert_contains, assert_exit};
-use crate::simulation::Behavior;
+use crate::simulation::{Behavior, LOCAL_READS};
 use crate::{Array, Results, stdout, words};
 use std::time::Duration;
 
 tests! {
     limit_cuts_the_episodes_short_and_keeps_the_verdict,
     limit_that_cuts_recovery_short_is_no_violation,
+    limit_that_cuts_convergence_short_keeps_the_differences,
     every_headline_names_the_share_of_a_short_run,
     run_below_the_minimum_is_undecided,
     schedule_names_its_share_of_the_time,
@@ -117,4 +118,23 @@ fn limit_that_cuts_recovery_short_is_no_violation() {
     assert_eq!(results.finding("recovery")["validity"], "unknown");
     assert!(last_operation(&results) <= Duration::from_secs(10));
     assert_exit(&run("10m"), 3);
+}
+
+fn limit_that_cuts_convergence_short_keeps_the_differences() {
+    let results = Results::new();
+    let behavior = Behavior {
+        lags_from: Some(Duration::from_secs(1)),
+        ..Behavior::with(LOCAL_READS)
+    };
+    let flags = "--nemesis none --workload register --level eventual --nodes 3 --rate 30 \
+                 --time 3s --limit 10s";
+    let output = results.simulate_with(behavior, &words(flags));
+    assert_exit(&output, 2);
+
+    let convergence = &results.verdict()["convergence"];
+    let differing = convergence["differing_reads"].as_u64().unwrap();
+    assert!(differing > 1, "{convergence}");
+    assert_eq!(convergence["is_cut_short"], true, "{convergence}");
+    let words = format!("differed on {differing} reads");
+    assert_contains(&stdout(&output), &[&words, "--limit"]);
 }

@@ -156,6 +156,8 @@ const EXAMPLES: &[(&str, u8, Example)] = &[
         run.record().convergence = Some(Convergence {
             elapsed_ms: 5000,
             differing_reads: is_covered.into(),
+            unanswered_reads: None,
+            is_cut_short: false,
         });
     }),
     ("overloaded_machine", 3, |run, is_covered| {

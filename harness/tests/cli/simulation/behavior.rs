@@ -66,6 +66,8 @@ pub(crate) struct Behavior {
     pub(crate) guesses_mismatch: bool,
     /// Whether every write is declined while a link is cut.
     pub(crate) declines_under_partitions: bool,
+    /// The time from which followers store entries, but never apply them.
+    pub(crate) lags_from: Option<Duration>,
     /// The time from which reads of registers return a value that no client wrote.
     pub(crate) invents_values_from: Option<Duration>,
     /// The additional time that each request takes.

@@ -135,7 +135,8 @@ impl World {
             return false;
         }
         self.replica(leader).heard_at = now;
-        if self.has(LOCAL_READS) && now.subsec_millis() > 0 {
+        let lags = self.behavior.lags_from.is_some_and(|from| from <= now);
+        if lags || self.has(LOCAL_READS) && now.subsec_millis() > 0 {
             holders.truncate(1);
         }
         for holder in holders {

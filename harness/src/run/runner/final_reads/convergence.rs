@@ -11,9 +11,11 @@ use crate::run::worker::{ClientSession, RunPhase};
 use crate::target::ClientError;
 use crate::time::clock::millis;
 use ordeal_checker::history::Time;
+use ordeal_nemesis::backend::Observer as _;
 use ordeal_nemesis::internal::{Deadline, DeadlineClock as _};
 use ordeal_workloads::Request;
 use serde_json::Value;
+use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -24,6 +26,22 @@ const ROUND_DELAY: Duration = Duration::from_millis(100);
 /// The results of one node in one round, up to its first failed read, or `None` if the node was
 /// not queried.
 type Results = Option<Vec<Value>>;
+
+/// A read on which the nodes have not agreed yet.
+struct PendingRead {
+    read: Request,
+    /// Whether nodes have returned different results. Otherwise some have not answered.
+    has_differed: bool,
+}
+
+impl PendingRead {
+    fn new(read: Request) -> Self {
+        PendingRead {
+            read,
+            has_differed: false,
+        }
+    }
+}
 
 /// Repeats each read in `requests` until all nodes agree on its result. Only the nodes that have
 /// `served` again after the last heal take part. Gives up if no further read has converged within
@@ -50,29 +68,36 @@ pub(super) async fn converge(
     let is_out_of_time = run.setting.is_out_of_time();
 
     let reads = requests.iter().filter(|request| request.is_read());
-    let mut pending = Arc::new(Vec::from_iter(reads.cloned()));
+    let mut pending = Vec::from_iter(reads.cloned().map(PendingRead::new));
+    if pending.is_empty() {
+        return Ok(None);
+    }
+
     let mut last_progress = Instant::now();
     loop {
-        let results = read_round(run, probers, &pending, served, deadline).await?;
-        let differing_indexes = (0..pending.len()).filter(|index| !agree(&results, *index));
-        let differing = Vec::from_iter(differing_indexes.map(|index| pending[index].clone()));
-        if differing.len() < pending.len() {
+        let reads = Arc::new(Vec::from_iter(pending.iter().map(|it| it.read.clone())));
+        let results = read_round(run, probers, &reads, served, deadline).await?;
+        pending = still_pending(pending, &results);
+        if pending.len() < reads.len() {
             last_progress = Instant::now();
         }
-        pending = Arc::new(differing);
 
         let is_stuck = clock.is_overdue(last_progress, bound);
         let is_late = deadline.has_passed(clock) || is_out_of_time();
-        if pending.is_empty() || is_stuck || is_late {
+        let is_dead = run.cluster.is_dead() || results.iter().all(Option::is_none);
+        if pending.is_empty() || is_stuck || is_late || is_dead {
             break;
         }
         sleep(ROUND_DELAY).await;
     }
 
     let elapsed = Duration::from_nanos(run.setting.clock.now().0 - healed.0);
+    let unanswered = pending.iter().filter(|it| !it.has_differed).count();
     Ok(Some(Convergence {
         elapsed_ms: millis(elapsed),
         differing_reads: pending.len(),
+        unanswered_reads: NonZeroUsize::new(unanswered),
+        is_cut_short: !pending.is_empty() && is_out_of_time(),
     }))
 }
 
@@ -86,7 +111,9 @@ async fn read_round(
 ) -> Result<Vec<Results>, RunError> {
     let results = probers.on_every_node(run, |mut session, is_futile| {
         let index = usize::from(session.node().0) - 1;
-        let is_queried = served.get(index).is_some_and(Option::is_some) && !is_futile();
+        // Only an exit excuses a node. If time runs out, its answers are missing.
+        let has_died = run.deployed.nodes.has_died(session.node());
+        let is_queried = served.get(index).is_some_and(Option::is_some) && !has_died;
         let reads = reads.clone();
         let clock = run.deadline_clock.clone();
 
@@ -94,7 +121,7 @@ async fn read_round(
             if !is_queried {
                 return (session, Ok(None));
             }
-            let is_late = || deadline.has_passed(&clock);
+            let is_late = || is_futile() || deadline.has_passed(&clock);
             let results = read_until_failure(&mut session, &reads, is_late).await;
             (session, results.map(Some))
         }
@@ -128,11 +155,52 @@ async fn read_until_failure(
     Ok(results)
 }
 
-/// Returns true if every queried node returned the same result for the read number `index`.
-fn agree(results: &[Results], index: usize) -> bool {
-    let mut values = results.iter().flatten().map(|results| results.get(index));
-    let Some(first) = values.next() else {
-        return true;
-    };
-    first.is_some() && values.all(|other| other == first)
+/// Returns the `pending` reads on which the `results` of a round show no agreement. That takes the
+/// same answer from every queried node, and at least one answer.
+fn still_pending(pending: Vec<PendingRead>, results: &[Results]) -> Vec<PendingRead> {
+    let queried = Vec::from_iter(results.iter().flatten());
+    let mut remaining = Vec::new();
+    for (index, mut read) in pending.into_iter().enumerate() {
+        let answers = Vec::from_iter(queried.iter().filter_map(|values| values.get(index)));
+        let differs = answers.iter().any(|answer| *answer != answers[0]);
+        let is_complete = !answers.is_empty() && answers.len() == queried.len();
+
+        // A round with missing answers does not refute a difference that an earlier one saw.
+        read.has_differed |= differs;
+        if differs || !is_complete {
+            remaining.push(read);
+        }
+    }
+    remaining
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns, after the `rounds` of one read, whether it has differed, or `None` if it converged.
+    fn state_after(rounds: &[[Option<&[i64]>; 2]]) -> Option<bool> {
+        let values = |numbers: &[i64]| Vec::from_iter(numbers.iter().copied().map(Value::from));
+        let mut pending = vec![PendingRead::new(Request::keyless("read", ()))];
+        for round in rounds {
+            pending = still_pending(pending, &round.map(|node| node.map(values)));
+        }
+        pending.first().map(|read| read.has_differed)
+    }
+
+    #[test]
+    fn agreement_needs_an_answer_from_every_queried_node() {
+        assert_eq!(state_after(&[[Some(&[1]), Some(&[1])]]), None);
+        assert_eq!(state_after(&[[Some(&[1]), None]]), None);
+        assert_eq!(state_after(&[[Some(&[1]), Some(&[])]]), Some(false));
+        assert_eq!(state_after(&[[None, None]]), Some(false));
+    }
+
+    #[test]
+    fn difference_stands_until_the_nodes_agree() {
+        let differing: [Option<&[i64]>; 2] = [Some(&[1]), Some(&[2])];
+        assert_eq!(state_after(&[differing, [None, None]]), Some(true));
+        assert_eq!(state_after(&[differing, [Some(&[]); 2]]), Some(true));
+        assert_eq!(state_after(&[differing, [Some(&[2]); 2]]), None);
+    }
 }
