@@ -33,6 +33,7 @@ mod open_faults;
 mod outcome;
 mod poller;
 mod recovery;
+mod rejoining;
 mod resolver;
 mod service;
 mod settings;
@@ -44,7 +45,7 @@ mod testbed;
 mod timing;
 mod watch;
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 pub(crate) use self::settings::ACTION_TIMEOUT;
 pub use self::{
@@ -58,6 +59,7 @@ use self::{
     open_faults::{NewFault, OpenFault, SETUP_ROUND},
     outcome::StepResult,
     recovery::Recovery,
+    rejoining::takes_nodes_out,
     resolver::Resolver,
     settings::Waits,
     steering::{Ballot, Steering},
@@ -288,6 +290,7 @@ impl Engine<'_> {
         self.steering.begin_round();
         self.log.begin_round();
         self.testbed.cluster_mut().begin_round();
+        self.let_nodes_rejoin()?;
 
         match self.run_until(source, cutoff) {
             None | Some(Ok(_) | Err(Break::Failed(_))) => {
@@ -304,6 +307,21 @@ impl Engine<'_> {
             }
             Some(Err(end)) => Err(end),
         }
+    }
+
+    /// Brings back the nodes that earlier rounds have left out, if the target's nodes must rejoin.
+    /// Many themes heal those only after their next fault, which would leave no quorum to join.
+    fn let_nodes_rejoin(&mut self) -> StepResult {
+        if !self.testbed.limits().do_nodes_rejoin {
+            return Ok(());
+        }
+
+        self.await_service_under_open_faults()?;
+        let testbed = &mut self.testbed;
+        let keeps_nodes_out =
+            |open: &OpenFault| open.is_from_round() && takes_nodes_out(&open.fault);
+        testbed.heal_faults(&testbed.faults.ids(keeps_nodes_out))?;
+        self.recovery.await_rejoining(testbed, &BTreeSet::new())
     }
 
     /// Waits for a successful write, if rounds have left faults open that the cluster should

@@ -6,10 +6,12 @@
 use super::error::RunError;
 use super::fault_states::FaultStates;
 use super::injection_context::InjectionContext;
-use super::steps::StepRunner;
+use super::steps::{StepRunner, do_nodes_rejoin, nodes_with_clients};
 use crate::evidence::FaultLine;
 use crate::finding::facts::LostFiles;
 use crate::plan::Faults;
+use crate::time::clock::nanos;
+use ordeal_checker::history::Time;
 use ordeal_nemesis::injector::{FaultPhase, Stop, Timeouts};
 use ordeal_nemesis::internal::{FaultDriver, FaultKind, FaultUpdate, PacedRun, Pacing};
 use std::sync::mpsc;
@@ -138,6 +140,7 @@ impl<'a> Nemesis<'a> {
                 has_leader,
                 time: plan.phases.time.0,
                 writes: &|| self.progress(),
+                have_rejoined: &|since| self.have_rejoined(since),
             };
             return injector.run(schedule, &pacing);
         }
@@ -166,6 +169,28 @@ impl<'a> Nemesis<'a> {
         } else {
             self.context.clock.now().0
         }
+    }
+
+    /// Returns true if every node has served since `moment`, or if the target's nodes need not
+    /// rejoin after a fault.
+    fn have_rejoined(&self, moment: Instant) -> bool {
+        let context = self.context;
+        let plan = &context.plan;
+        if !do_nodes_rejoin(plan) || !plan.capabilities().has_history {
+            return true;
+        }
+
+        let since = Time(
+            context
+                .clock
+                .now()
+                .0
+                .saturating_sub(nanos(moment.elapsed())),
+        );
+        nodes_with_clients(plan).into_iter().all(|node| {
+            context.control.traffic.has_served_since(node, since)
+                && context.cluster.has_responded_since(node, moment)
+        })
     }
 
     /// Passes the progress of a fault to every part of the run that tracks faults.

@@ -14,7 +14,7 @@ use super::injection_context::InjectionContext;
 use super::session::run_session;
 use crate::checks::{Circumstances, outage};
 use crate::finding::anomaly_kind::AnomalyKind;
-use crate::plan::PlannedWorkers;
+use crate::plan::{Plan, PlannedWorkers};
 use ordeal_nemesis::Node;
 use ordeal_nemesis::internal::{
     Engine, EngineSettings, Episode, EpisodeListener, EpisodeRecord, FaultDriver, FaultKind,
@@ -129,11 +129,6 @@ impl StepRunner<'_> {
     fn limits(&self) -> Limits {
         let plan = &self.context.plan;
         let op_timeout = plan.clients.op_timeout.0;
-        let writers = PlannedWorkers::of(plan)
-            .iter()
-            .filter(|worker| !worker.is_reader());
-        let numbers = writers.filter_map(|writer| u16::try_from(writer.node + 1).ok());
-        let nodes_with_clients = BTreeSet::from_iter(numbers.map(Node));
 
         Limits {
             election_timeout: self.context.times.elect,
@@ -141,10 +136,11 @@ impl StepRunner<'_> {
             recovery_bound: self.recovery_bound(),
             demand: plan.faults.availability().unwrap_or_default(),
             is_service_promised: plan.faults.availability().is_some(),
+            do_nodes_rejoin: do_nodes_rejoin(plan),
             // A request crosses several links before its client gives up, so the delay of one link
             // must be a small part of the timeout.
             delay_max: DELAY_MAX.min(op_timeout / 20),
-            nodes_with_clients: nodes_with_clients.into_iter().collect(),
+            nodes_with_clients: nodes_with_clients(plan).into_iter().collect(),
         }
     }
 
@@ -165,6 +161,21 @@ impl StepRunner<'_> {
         let time_to_send = Duration::from_secs(requests.into()) / plan.clients.rate;
         bound + plan.clients.op_timeout.0 + time_to_send
     }
+}
+
+/// Returns the nodes to which workers send writes.
+pub(super) fn nodes_with_clients(plan: &Plan) -> BTreeSet<Node> {
+    let writers = PlannedWorkers::of(plan)
+        .iter()
+        .filter(|worker| !worker.is_reader());
+    let numbers = writers.filter_map(|writer| u16::try_from(writer.node + 1).ok());
+    numbers.map(Node).collect()
+}
+
+/// Returns true if a healed node of the target counts as available only once it serves again.
+pub(super) fn do_nodes_rejoin(plan: &Plan) -> bool {
+    let system = plan.cluster.system.as_ref();
+    system.is_some_and(|system| system.rejoins)
 }
 
 impl EpisodeListener for StepRunner<'_> {

@@ -35,8 +35,8 @@ struct State {
     is_relaxed: bool,
     /// The number of counted writes to which each node has responded.
     answered: BTreeMap<Node, u64>,
-    /// The time at which the latest write with a response was sent.
-    last_served: Time,
+    /// The time at which the latest write to which each node has responded was sent.
+    last_served: BTreeMap<Node, Time>,
 }
 
 impl Traffic {
@@ -115,7 +115,9 @@ impl Traffic {
     /// Counts an answered write that was sent to `node` at the time `sent`.
     pub(super) fn count(&self, node: Node, sent: Time) {
         let mut state = self.state.lock();
-        state.last_served = state.last_served.max(sent);
+        let last_served = state.last_served.entry(node).or_default();
+        *last_served = sent.max(*last_served);
+
         if sent >= state.since {
             *state.answered.entry(node).or_default() += 1;
             if !state.is_serving {
@@ -127,7 +129,22 @@ impl Traffic {
 
     /// Returns the time at which the latest answered write was sent.
     pub(super) fn last_served(&self) -> Time {
-        self.state.lock().last_served
+        let state = self.state.lock();
+        state
+            .last_served
+            .values()
+            .copied()
+            .max()
+            .unwrap_or_default()
+    }
+
+    /// Returns true if `node` has answered a write that was sent at `time` or later.
+    pub(super) fn has_served_since(&self, node: Node, time: Time) -> bool {
+        let state = self.state.lock();
+        state
+            .last_served
+            .get(&node)
+            .is_some_and(|sent| *sent >= time)
     }
 
     pub(super) fn answered(&self, node: Node) -> u64 {

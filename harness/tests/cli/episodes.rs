@@ -20,6 +20,12 @@ tests! {
     outage_is_a_violation_only_if_availability_is_declared,
     empty_dequeues_do_not_hide_an_outage,
     mismatched_compare_and_sets_do_not_hide_an_outage,
+    next_node_is_taken_out_only_after_the_last_has_rejoined,
+    rejoining_node_does_not_count_as_available,
+    node_that_never_rejoins_fails_the_run,
+    outage_after_a_node_has_rejoined_is_a_violation,
+    schedule_waits_for_a_node_to_rejoin,
+    default_run_is_valid_if_nodes_rejoin,
     deadlock_gets_the_recovery_bound_only_once,
     decisive_outage_ends_the_run_at_once,
     slow_recovery_is_no_deadlock,
@@ -253,6 +259,112 @@ fn empty_dequeues_do_not_hide_an_outage() {
     );
     let (results, _) = simulated(behavior, &plan, 3);
     assert_eq!(results.finding("outages")["validity"], "invalid");
+}
+
+/// The keys of a target that promises service, and whose nodes must rejoin.
+const REJOINS: &str = "available = 'majority'\nrejoins = true";
+
+/// Returns the behavior of a cluster whose nodes take this many `seconds` to rejoin.
+fn rejoining_in(seconds: u64) -> Behavior {
+    Behavior {
+        rejoin_time: Duration::from_secs(seconds),
+        ..Behavior::default()
+    }
+}
+
+/// Simulates the plan `text` on a target with `keys`, and asserts its exit code.
+#[track_caller]
+fn run_with_keys(behavior: Behavior, keys: &str, text: &str, code: i32) -> Results {
+    let results = Results::new();
+    let plan = results.plan(&format!(
+        "nodes = 3\nconcurrency = 3\nrate = 30\nrecovery_bound = '5s'\n{text}"
+    ));
+    let flags = [&plan, "--target", &leaderless(&results, keys)];
+    assert_exit(&results.simulate_with(behavior, &flags), code);
+    results
+}
+
+/// Returns an episode with these `rounds`, whose steps are separated by semicolons.
+fn episode(rounds: &[&str]) -> String {
+    let table = |round: &&str| {
+        let steps = json!(Vec::from_iter(round.split("; ")));
+        format!("[[episode.round]]\nsteps = {steps}\n")
+    };
+    let rounds = String::from_iter(rounds.iter().map(table));
+    format!("availability = 'clean-partitions'\n[[episode]]\ntheme = 'mine'\n{rounds}")
+}
+
+fn next_node_is_taken_out_only_after_the_last_has_rejoined() {
+    for rounds in [
+        &["inject isolate n1; wait ok 9; heal all; inject isolate n2; wait ok 9; heal all"][..],
+        &["inject kill n1; wait ok 9; heal all; inject isolate n2; wait ok 9; heal all"],
+        &[
+            "inject isolate n1; wait ok 9",
+            "inject isolate n2; heal earlier; wait ok 9",
+        ],
+    ] {
+        let plan = episode(rounds);
+        let results = run_with_keys(rejoining_in(2), "available = 'majority'", &plan, 3);
+        assert_eq!(results.finding("outages")["validity"], "invalid");
+
+        let results = run_with_keys(rejoining_in(2), REJOINS, &plan, 0);
+        assert_eq!(episodes(&results)[0]["counted"], rounds.len(), "{rounds:?}");
+    }
+}
+
+fn rejoining_node_does_not_count_as_available() {
+    // The steps leave no time to rejoin: n1 returns only after the quorum has gone.
+    let plan = episode(&[
+        "inject isolate n1 as first; wait ok 9; inject isolate n2; heal first; wait ok 9; heal all",
+    ]);
+    run_with_keys(rejoining_in(2), "available = 'majority'", &plan, 3);
+    let results = run_with_keys(rejoining_in(2), REJOINS, &plan, 0);
+    assert!(results.json("course.json")["episodes"][0]["outage"].is_null());
+}
+
+fn node_that_never_rejoins_fails_the_run() {
+    let round = "inject isolate n1; wait ok 20; heal all";
+    for rounds in [
+        &[round][..],
+        &[round, "inject isolate n2; wait ok 9; heal all"],
+    ] {
+        let results = run_with_keys(rejoining_in(9999), REJOINS, &episode(rounds), 3);
+        assert_eq!(results.finding("recovery")["validity"], "invalid");
+        assert!(!results.read("faults.jsonl").contains("isolate n2"));
+    }
+}
+
+fn outage_after_a_node_has_rejoined_is_a_violation() {
+    let behavior = Behavior {
+        needs_all_links: true,
+        ..rejoining_in(2)
+    };
+    let plan = episode(&["inject kill n1; wait ok 9; heal all; inject isolate n2; wait ok 9"]);
+    let results = run_with_keys(behavior, REJOINS, &plan, 3);
+    let outage = &results.finding("outages")["details"]["first"];
+    assert_eq!(outage["faults"][0]["id"], 2, "{outage}");
+}
+
+fn default_run_is_valid_if_nodes_rejoin() {
+    let results = Results::new();
+    let target = results.description(&format!(
+        "name = 'kv'\nworkloads = ['register']\nport = 1\ncommand = ['true']\nmax_nodes = 3\n\
+         {REJOINS}\n[client]\nprotocol = 2\ncommand = ['true']\nreports_leader = true"
+    ));
+    let flags = ["--target", &target, "--rate", "30", "--concurrency", "3"];
+    assert_exit(&results.simulate_with(rejoining_in(1), &flags), 0);
+}
+
+fn schedule_waits_for_a_node_to_rejoin() {
+    let plan = "time = '15s'\nawait_recovery = true\nfault = [
+        { id = 1, at_ms = 100, for_ms = 2000, fault = 'isolate n1' },
+        { id = 2, at_ms = 2200, for_ms = 2000, fault = 'isolate n2' },\n]";
+    let results = run_with_keys(rejoining_in(2), REJOINS, plan, 0);
+
+    let faults = &results.json("course.json")["faults"];
+    let [healed, next] = [&faults[0]["window_ns"][1], &faults[1]["window_ns"][0]];
+    let gap = Duration::from_nanos(next.as_u64().unwrap() - healed.as_u64().unwrap());
+    assert!(gap > Duration::from_millis(1900), "{gap:?}");
 }
 
 fn deadlock_gets_the_recovery_bound_only_once() {

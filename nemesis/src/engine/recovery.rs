@@ -1,7 +1,7 @@
 //! Waits until every node serves again after the faults have been healed. The time limit for that
 //! is the *recovery bound*.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 use super::{
     cluster::Answers,
@@ -75,6 +75,31 @@ impl Recovery {
             let now = cluster.observe_with_status();
             Evaluation::of(&caught_up, topology, &now, &baseline, &nodes).holds
         })?;
+        Ok(())
+    }
+
+    /// Waits for the nodes that have yet to rejoin, before a fault takes the nodes `next` out. Halts
+    /// the run if one stays away although no fault is active.
+    pub(super) fn await_rejoining(
+        &mut self,
+        testbed: &mut Testbed<'_>,
+        next: &BTreeSet<Node>,
+    ) -> StepResult {
+        // A fault that only hits returning nodes again, during their recovery, takes no more out.
+        let nodes = testbed.nodes_about_to_rejoin();
+        let hits_them_again = !next.is_empty() && next.is_subset(&nodes);
+        if nodes.is_empty() || hits_them_again {
+            return Ok(());
+        }
+
+        let is_undisturbed = testbed.is_undisturbed();
+        if is_undisturbed {
+            self.wait(testbed)?;
+        }
+        let have_rejoined = testbed.await_rejoined(&nodes)?;
+        if is_undisturbed && !have_rejoined {
+            return Err(Break::Halt(Halt::Unrecovered));
+        }
         Ok(())
     }
 

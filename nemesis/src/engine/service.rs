@@ -13,6 +13,7 @@ use super::{
     open_faults::OpenFaults,
     outcome::{Break, Halt, Outage, StepResult},
     poller::Poller,
+    rejoining::Rejoining,
     settings::EngineSettings,
 };
 use crate::{node::Node, step::Workload};
@@ -32,6 +33,7 @@ pub(super) enum ServiceWait {
 pub(super) struct ServiceMonitor<'a> {
     settings: &'a EngineSettings,
     is_workload_held: bool,
+    pub(super) rejoining: Rejoining<'a>,
     /// The number of successful operations at the time when the faults last changed.
     successes_at_fault_change: u64,
     /// Whether a wait has ended without service since then.
@@ -43,6 +45,7 @@ impl<'a> ServiceMonitor<'a> {
         Self {
             settings,
             is_workload_held: false,
+            rejoining: Rejoining::new(settings),
             successes_at_fault_change: 0,
             has_given_up: false,
         }
@@ -50,6 +53,10 @@ impl<'a> ServiceMonitor<'a> {
 
     pub(super) fn note_workload(&mut self, change: Workload) {
         self.is_workload_held = change == Workload::Hold;
+    }
+
+    pub(super) fn is_workload_held(&self) -> bool {
+        self.is_workload_held
     }
 
     /// Records that a fault has just begun or ended.
@@ -73,12 +80,32 @@ impl<'a> ServiceMonitor<'a> {
     }
 
     /// Returns true if the cluster must answer writes under the current `faults`.
-    pub(super) fn must_serve(&self, cluster: &dyn Cluster, faults: &OpenFaults) -> bool {
+    pub(super) fn must_serve(&mut self, cluster: &mut dyn Cluster, faults: &OpenFaults) -> bool {
+        self.rejoining.update(cluster, faults);
+        self.must_serve_without(self.rejoining.nodes(), cluster, faults)
+    }
+
+    /// Returns true if the cluster lacks nodes only until a fault heals automatically, or until
+    /// they have rejoined.
+    fn may_serve_soon(&self, cluster: &dyn Cluster, faults: &OpenFaults) -> bool {
+        let is_rejoining = !self.rejoining.nodes().is_empty();
+        faults.has_active_timed_fault(cluster)
+            || (is_rejoining && self.must_serve_without(BTreeSet::new(), cluster, faults))
+    }
+
+    /// Returns true if the cluster must answer writes under the current `faults`, even if the
+    /// nodes `down` are missing too.
+    fn must_serve_without(
+        &self,
+        mut down: BTreeSet<Node>,
+        cluster: &dyn Cluster,
+        faults: &OpenFaults,
+    ) -> bool {
         if self.is_workload_held {
             return false;
         }
         let limits = &self.settings.limits;
-        let down = nodes_without_process(cluster);
+        down.extend(nodes_without_process(cluster));
         let active = active_faults(cluster, faults);
 
         // The topology describes the quorums of the original members. While a proposed membership
@@ -110,11 +137,12 @@ impl<'a> ServiceMonitor<'a> {
         let mut longest_silence = Duration::ZERO;
 
         while !is_done(poller.cluster()) {
+            let has_served = poller.cluster().total_successes() > successes_before;
+            let is_silent = !has_served && self.must_serve(poller.cluster_mut(), faults);
             let cluster = poller.cluster();
-            let has_served = cluster.total_successes() > successes_before;
             // If the cluster serves or need not serve, the only question is when to give up.
-            if has_served || !self.must_serve(cluster, faults) {
-                let may_serve_soon = !has_served && faults.has_active_timed_fault(cluster);
+            if !is_silent {
+                let may_serve_soon = !has_served && self.may_serve_soon(cluster, faults);
                 if self.should_give_up(cluster, start_ns, give_up_time, may_serve_soon) {
                     self.has_given_up = !has_served;
                     return Ok(ServiceWait::GaveUp);
@@ -140,8 +168,7 @@ impl<'a> ServiceMonitor<'a> {
     }
 
     /// Returns true if a wait that began at `start_ns`, and cannot be an outage, should end.
-    /// `may_serve_soon` means that a fault is about to heal automatically, which is worth waiting
-    /// for, up to the election timeout.
+    /// A cluster that `may_serve_soon` is worth waiting for, up to the election timeout.
     fn should_give_up(
         &self,
         cluster: &dyn Cluster,

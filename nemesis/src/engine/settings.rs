@@ -115,6 +115,8 @@ pub struct Limits {
     /// Whether the target guarantees to serve under the faults that it tolerates. Exceeding
     /// `recovery_bound` is then a violation.
     pub is_service_promised: bool,
+    /// Whether a node that a fault has taken out counts as available only once it serves again.
+    pub do_nodes_rejoin: bool,
     /// The longest packet delay under which the cluster must serve.
     pub delay_max: Duration,
     /// The nodes to which clients send writes.

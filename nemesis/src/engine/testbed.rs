@@ -4,18 +4,19 @@
 //! Each record has its own type. This file has the actions that must update several of them. A
 //! fault is *settled* once its effect has been confirmed, or it has finished without that.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 use super::{
-    cluster::Cluster,
+    cluster::{Answers, Cluster},
     open_faults::{NewFault, OpenFaults},
     outcome::StepResult,
     poller::Poller,
+    rejoining::takes_nodes_out,
     service::{ServiceMonitor, ServiceWait},
     settings::{EngineSettings, Limits},
     timing::Timing,
 };
-use crate::{fault::ClusterModel, step::Workload};
+use crate::{fault::ClusterModel, node::Node, step::Workload};
 
 /// A cluster, and the record of what steps have done to it.
 pub(super) struct Testbed<'a> {
@@ -103,6 +104,7 @@ impl<'a> Testbed<'a> {
     pub(super) fn await_finished(&mut self, ids: &[u32]) -> StepResult {
         self.poller
             .until_deadline(Duration::MAX, |cluster| cluster.have_finished(ids))?;
+        self.update_rejoining();
         self.faults.remove_finished(self.poller.cluster())
     }
 
@@ -111,11 +113,50 @@ impl<'a> Testbed<'a> {
     pub(super) fn note_fault_change(&mut self) {
         self.cluster_mut().note_fault_change();
         self.service.note_fault_change(self.poller.cluster());
+        self.update_rejoining();
+    }
+
+    fn update_rejoining(&mut self) {
+        let cluster = self.poller.cluster_mut();
+        self.service.rejoining.update(cluster, &self.faults);
+    }
+
+    /// Returns the nodes that have yet to rejoin, if it is worth waiting for them. That needs
+    /// clients to notice it, and a cluster that can admit them.
+    pub(super) fn nodes_about_to_rejoin(&mut self) -> BTreeSet<Node> {
+        if !self.limits().do_nodes_rejoin || self.service.is_workload_held() {
+            return BTreeSet::new();
+        }
+
+        let must_serve = self.must_serve();
+        let cluster = self.cluster();
+        let mut faults = self.faults.iter();
+        let is_a_node_out = faults
+            .any(|open| takes_nodes_out(&open.fault) && !cluster.fault(open.id).has_finished());
+        if is_a_node_out && !must_serve {
+            return BTreeSet::new();
+        }
+        self.service.rejoining.unhindered_nodes(cluster)
+    }
+
+    /// Waits until `nodes` have rejoined. Returns false if the recovery bound passes first.
+    pub(super) fn await_rejoined(&mut self, nodes: &BTreeSet<Node>) -> StepResult<bool> {
+        let bound = self.limits().recovery_bound;
+        let rejoining = &mut self.service.rejoining;
+
+        self.poller.cluster_mut().want_answers(Answers::Wanted);
+        let is_in_time = self.poller.retry_until_deadline(bound, |cluster| {
+            rejoining.update(cluster, &self.faults);
+            rejoining.unhindered_nodes(cluster).is_disjoint(nodes)
+        });
+        self.poller.cluster_mut().want_answers(Answers::Unneeded);
+        is_in_time
     }
 
     /// Returns true if the current faults leave enough connected nodes to answer writes.
-    pub(super) fn must_serve(&self) -> bool {
-        self.service.must_serve(self.cluster(), &self.faults)
+    pub(super) fn must_serve(&mut self) -> bool {
+        self.service
+            .must_serve(self.poller.cluster_mut(), &self.faults)
     }
 
     /// Returns true if every node should serve.

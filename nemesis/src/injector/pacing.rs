@@ -52,6 +52,8 @@ pub struct Pacing<'a> {
     pub time: Duration,
     /// A function that returns the number of writes acknowledged so far.
     pub writes: &'a (dyn Fn() -> u64 + Sync),
+    /// A function that returns true if the nodes have rejoined since the given time, or need not.
+    pub have_rejoined: &'a (dyn Fn(Instant) -> bool + Sync),
 }
 
 impl Pacing<'_> {
@@ -62,6 +64,7 @@ impl Pacing<'_> {
         has_leader: false,
         time: Duration::MAX,
         writes: &|| 0,
+        have_rejoined: &|_| true,
     };
 
     pub(super) fn is_on(&self) -> bool {
@@ -217,8 +220,8 @@ impl<'a> Pacer<'a> {
         })
     }
 
-    /// Waits until the cluster has a leader and has acknowledged a write since the last fault
-    /// ended, or until that is overdue. Returns true if it had to wait.
+    /// Waits until the cluster has a leader and all its members, and has acknowledged a write since
+    /// the last fault ended, or until that is overdue. Returns true if it had to wait.
     fn await_recovery(&mut self) -> bool {
         let ends = self.recent.iter().filter_map(|fault| fault.end.get());
         let Some(&last) = ends.max_by_key(|end| end.time) else {
@@ -227,7 +230,8 @@ impl<'a> Pacer<'a> {
 
         let has_recovered = |pacer: &mut Self| {
             let lacks_leader = pacer.pacing.has_leader && pacer.lacks_leader();
-            !lacks_leader && (pacer.pacing.writes)() > last.writes
+            let has_written = (pacer.pacing.writes)() > last.writes;
+            !lacks_leader && has_written && (pacer.pacing.have_rejoined)(last.time)
         };
         let timeouts = self.driver.timeouts;
         let deadline = self

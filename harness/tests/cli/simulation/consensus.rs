@@ -32,6 +32,7 @@ impl World {
             self.next_beat += HEARTBEAT;
             self.cause_incidents();
             for node in Vec::from_iter(self.replicas.keys().copied()) {
+                self.update_membership(node);
                 self.beat(node);
             }
         }

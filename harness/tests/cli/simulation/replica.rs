@@ -19,6 +19,8 @@ pub(super) struct Replica {
     pub(super) process: State,
     /// The time at which its current process begins to serve.
     pub(super) ready_at: Duration,
+    /// The time until which its peers ignore it, because it has been expelled.
+    pub(super) expelled_until: Duration,
     pub(super) term: u64,
     /// The node that it follows, or itself.
     pub(super) leader: Option<Node>,
@@ -43,6 +45,7 @@ impl Replica {
         Replica {
             process: State::Absent,
             ready_at: Duration::ZERO,
+            expelled_until: Duration::ZERO,
             term: 0,
             leader: None,
             heard_at: Duration::ZERO,

@@ -115,6 +115,9 @@ impl World {
         if forgets {
             replica.truncate(0);
         }
+        if previous != State::Absent {
+            self.expel(node);
+        }
         self.print(node, &format!("started as pid {pid}"));
         let is_read = |kind| matches!(kind, DiskFaultKind::ReadError | DiskFaultKind::ReadFlip);
         if !self.use_disk(node, is_read).is_empty() {
@@ -123,6 +126,27 @@ impl World {
             self.crash(node, PANIC);
         }
         pid
+    }
+
+    fn expel(&mut self, node: Node) {
+        self.replica(node).expelled_until = self.now + self.behavior.rejoin_time;
+    }
+
+    fn is_expelled(&self, node: Node) -> bool {
+        self.now < self.replicas[&node].expelled_until
+    }
+
+    /// Expels `node` if it is isolated, or if a partition interrupts its return.
+    pub(super) fn update_membership(&mut self, node: Node) {
+        let is_cut = |peer: &Node| {
+            let mut cuts = self.cuts.values();
+            cuts.any(|cut| cut.packets.contains_key(&Edge::new(node, *peer)))
+        };
+        let group = self.group(node);
+        let is_isolated = group.iter().filter(|peer| is_cut(peer)).count() * 2 > group.len();
+        if is_isolated || (self.is_expelled(node) && !self.cuts.is_empty()) {
+            self.expel(node);
+        }
     }
 
     /// Makes the process of `node` exit with `message`, if it has one.
@@ -163,6 +187,11 @@ impl World {
             .values_mut()
             .filter_map(|cut| cut.packets.get_mut(&edge));
         if dropped.map(|packets| *packets += 1).count() > 0 {
+            return false;
+        }
+        if let (Some(from), Some(to)) = (edge.from.node(), edge.to.node())
+            && (self.is_expelled(from) || self.is_expelled(to))
+        {
             return false;
         }
         for counts in self

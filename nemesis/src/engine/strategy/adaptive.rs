@@ -12,6 +12,7 @@ use crate::{
         open_faults::NewFault,
         outcome::{Break, Outcome, StepResult},
         recovery::Recovery,
+        rejoining::takes_nodes_out,
         service::ServiceWait,
         settings::Limits,
         testbed::Testbed,
@@ -36,6 +37,9 @@ impl WaitStrategy for Adaptive {
         // catch up first, so that the damage cannot destroy its only copy.
         if new.fault.class() == FaultKind::Damage {
             recovery.await_catch_up(testbed)?;
+        }
+        if takes_nodes_out(&new.fault) {
+            recovery.await_rejoining(testbed, &new.fault.named())?;
         }
 
         let id = install(testbed, new)?;

@@ -231,6 +231,7 @@ fn settings() -> EngineSettings {
         recovery_bound: BOUND,
         demand: Demand::CleanPartitions,
         is_service_promised: true,
+        do_nodes_rejoin: false,
         delay_max: Duration::ZERO,
         nodes_with_clients: Node::first(3).collect(),
     };
