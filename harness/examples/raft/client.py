@@ -2,47 +2,30 @@
 
 from __future__ import annotations
 
-import json
 import sys
-from http.client import HTTPConnection
 from typing import Any
 
-from ordeal_client import Client, Failed, Indeterminate, Request, serve
+from ordeal_client import Failed, HttpClient, Indeterminate, Request, serve
 
 NODE, ADMIN = sys.argv[1:]
 
 
-def call(http: HTTPConnection, request: Request, path: str, body: object = None) -> Any:
-    """Sends one POST, or a GET if there is no `body`, and returns the decoded response."""
-    with request.no_effect():
-        if http.sock is None:
-            http.timeout = request.remaining()
-            http.connect()
-        http.sock.settimeout(request.remaining())
-    if body is None:
-        http.request("GET", f"/v1/{path}")
-    else:
-        http.request("POST", f"/v1/{path}", json.dumps(body).encode())
-    response = http.getresponse()
-    result = json.loads(response.read())
-    if response.status != 200:
-        error = result["error"]
-        outcome = Failed if error["definite"] else Indeterminate
-        raise outcome(f"{error['code']}: {error['message']}")
-    return result
-
-
-class Raft(Client):
-    def __init__(self) -> None:
-        self.http = HTTPConnection(NODE)
-
-    def close(self) -> None:
-        self.http.close()
+class Raft(HttpClient):
+    def api(self, request: Request, path: str, body: object = None, address: str = NODE) -> Any:
+        """Sends one POST, or a GET if there is no `body`, and returns the decoded response."""
+        method = "GET" if body is None else "POST"
+        response = self.call(
+            request, method, f"/v1/{path}", json=body, accept=range(300, 600), address=address
+        )
+        if response.status != 200:
+            error = response.json()["error"]
+            outcome = Failed if error["definite"] else Indeterminate
+            raise outcome(f"{error['code']}: {error['message']}")
+        return response.json()
 
     def kv(self, request: Request, operation: str, **fields: object) -> Any:
         key = "set" if request.key is None else f"register/{request.key}"
-        result = call(self.http, request, f"kv/{operation}", {"key": key, **fields})
-        request.node = NODE
+        result = self.api(request, f"kv/{operation}", {"key": key, **fields})
         request.term, request.index = result["meta"]["term"], result["meta"]["index"]
         return result
 
@@ -63,7 +46,7 @@ class Raft(Client):
         return self.read(request) or []
 
     def status(self, request: Request) -> dict[str, Any]:
-        status = call(self.http, request, "status")
+        status = self.api(request, "status")
         is_committed = status["members_index"] <= status["commit"]
         hashes = status["hash"]
         return {
@@ -83,12 +66,7 @@ class Raft(Client):
         }
 
     def admin(self, request: Request, path: str, **fields: object) -> Any:
-        """Admin requests are rare, so each has a new connection, which cannot be stale."""
-        http = HTTPConnection(ADMIN)
-        try:
-            return call(http, request, path, fields)
-        finally:
-            http.close()
+        return self.api(request, path, fields, ADMIN)
 
     def transfer_leader(self, request: Request) -> None:
         self.admin(request, "cluster/transfer", to=request.value["id"])
@@ -121,4 +99,4 @@ class Raft(Client):
         return self.admin(request, "admin/promote-primary")["epoch"]
 
 
-serve(Raft)
+serve(lambda: Raft(NODE))
