@@ -19,8 +19,8 @@
 //! made relative.
 //!
 //! `../released/44c04570` holds, with the same omissions, a run with the protocol events of its
-//! nodes, a run with an excused exit, and a run of a target with groups. The paths of the target, of
-//! Python and of one results directory were made relative.
+//! nodes, a run with an excused exit, and a run of a target with groups. The paths of the target,
+//! of Python and of one results directory were made relative.
 
 use crate::script::assert_contains;
 use crate::{Array, Finish, Results, copy_files, ordeal, prerequisite, read, stdout};

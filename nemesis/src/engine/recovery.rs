@@ -78,8 +78,8 @@ impl Recovery {
         Ok(())
     }
 
-    /// Waits for the nodes that have yet to rejoin, before a fault takes the nodes `next` out. Halts
-    /// the run if one stays away although no fault is active.
+    /// Waits for the nodes that have yet to rejoin, before a fault takes the nodes `next` out.
+    /// Halts the run if one stays away although no fault is active.
     pub(super) fn await_rejoining(
         &mut self,
         testbed: &mut Testbed<'_>,

@@ -136,8 +136,8 @@ fn nodes_taken_out(fault: &FaultSpec, status: &FaultStatus, topology: &Topology)
     }
 }
 
-/// Returns the nodes that may be expelled if `edges` are cut. Those are all that lose a peer, except
-/// for a separate side that has a majority and can serve alone.
+/// Returns the nodes that may be expelled if `edges` are cut. Those are all that lose a peer,
+/// except for a separate side that has a majority and can serve alone.
 fn cut_off(edges: &[Edge], topology: &Topology) -> Vec<Node> {
     let nodes = topology.members(None);
     let lost_peers = |node: Node| {

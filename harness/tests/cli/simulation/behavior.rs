@@ -74,8 +74,8 @@ pub(crate) struct Behavior {
     pub(crate) latency: Duration,
     /// The additional time that a node takes to start.
     pub(crate) start_time: Duration,
-    /// The time without partitions that a node needs to become a member again, after it was isolated
-    /// or restarted. Meanwhile it reports its status, but its peers ignore it.
+    /// The time without partitions that a node needs to become a member again, after it was
+    /// isolated or restarted. Meanwhile it reports its status, but its peers ignore it.
     pub(crate) rejoin_time: Duration,
     /// The time for which a node keeps running after a disk error.
     pub(crate) exit_delay: Duration,
