@@ -24,6 +24,7 @@ mod episodes;
 mod excuses;
 mod exercised;
 mod final_reads;
+mod hints;
 mod history;
 pub(crate) mod invariants;
 mod list;
@@ -48,6 +49,7 @@ pub(crate) use distinct::{identify_findings, new_occurrences};
 #[cfg(test)]
 pub(crate) use excuses::EXCUSES;
 pub(crate) use excuses::{Circumstances, can_cause};
+pub(crate) use hints::hints;
 pub(crate) use history::{WorkloadResults, check_history};
 pub(crate) use recovery::backoff_ms;
 pub(crate) use symptom::{Symptom, outage};
@@ -136,6 +138,7 @@ pub(crate) fn verdict(run: &str, input: &Input<'_>) -> Result<Verdict, Failure> 
         outcomes: Some(survey.by_operation.clone()),
         excuses: Vec::new(),
         groups: Vec::new(),
+        hints: Vec::new(),
         findings: Vec::new(),
         with_known: None,
         build: record.build.clone(),

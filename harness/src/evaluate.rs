@@ -71,6 +71,7 @@ pub(crate) fn check_run(
         messages: message_counts(evidence).unwrap_or_default(),
     };
     let mut verdict = checks::verdict(run, &input)?;
+    verdict.hints = checks::hints(&verdict, &input, budget)?;
     identify_findings(&mut verdict, evidence, &evidence.record.known);
 
     // The coverage checks sample the generator, so it may have failed since.

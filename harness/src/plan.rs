@@ -266,6 +266,12 @@ impl Plan {
         classes
     }
 
+    /// Returns true if the target's description has a `guarantees` key.
+    pub(crate) fn declares_guarantees(&self) -> bool {
+        let system = self.cluster.system.as_ref();
+        system.is_some_and(|system| !system.guarantees_with(&BTreeMap::new()).is_empty())
+    }
+
     /// Returns true if any planned fault changes a node's clock.
     pub(crate) fn sets_clocks(&self) -> bool {
         self.classes().contains_key(&FaultKind::Clock)

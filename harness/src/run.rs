@@ -31,6 +31,7 @@ mod cluster_view;
 mod deployed_cluster;
 mod deployment;
 mod destruction;
+mod disk_use;
 mod disks;
 mod event_files;
 mod events;

@@ -11,7 +11,7 @@ use crate::config::version;
 use crate::finding::axis::Axis;
 use crate::finding::check::Check;
 use crate::finding::facts::{
-    AppliedExcuse, Convergence, EpisodeRef, Group, LostFiles, Outcomes, OwnCommands, TraceGap,
+    AppliedExcuse, Convergence, EpisodeRef, Group, Hint, LostFiles, Outcomes, OwnCommands, TraceGap,
 };
 use crate::finding::facts::{CutShort, Cutoff, Share};
 use crate::finding::known::KnownEntry;
@@ -80,6 +80,10 @@ pub(crate) struct Verdict {
     /// in reporting order. Older versions did not store them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) groups: Vec<Group>,
+    /// What the violations depend on, such as a rule of the client. Older versions did not store
+    /// any.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) hints: Vec<Hint>,
     /// The distinct violations, new ones first. Older versions did not store them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) findings: Vec<DistinctFinding>,
@@ -265,6 +269,7 @@ impl Verdict {
             coverage: names.apply(&self.coverage),
             assertions: names.apply(&self.assertions),
             excuses: names.apply(&self.excuses),
+            hints: names.apply(&self.hints),
             interrupted: self.interrupted.as_ref().map(|reason| names.rename(reason)),
             ..self.clone()
         }

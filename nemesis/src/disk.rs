@@ -21,6 +21,7 @@ mod file;
 mod fuse_disks;
 mod fuse_server;
 pub(crate) mod held_write;
+pub(crate) mod inventory;
 mod journal;
 pub(crate) mod line_file;
 mod loop_disks;
@@ -100,6 +101,12 @@ pub trait Disks: Send + Sync {
     /// Fails if a disk cannot be synced.
     fn flush(&self) -> Result<(), DiskError> {
         Ok(())
+    }
+
+    /// Lists the files of `node`. Returns `None` if the caller should read its directory instead.
+    #[doc(hidden)]
+    fn inventory(&self, _node: Node) -> Option<std::io::Result<inventory::Inventory>> {
+        None
     }
 
     /// Returns false if the nodes' calls to sync(2) and syncfs(2) have made nothing durable.

@@ -10,6 +10,7 @@ pub use crate::{
     deadline::{Deadline, DeadlineClock, WaitEnd, Waiter},
     disk::{
         crash_points::CrashPoints,
+        inventory::Inventory,
         line_file::LineFile,
         sink::{Sink, Writer},
     },

@@ -1,5 +1,6 @@
 //! The consistency levels of each workload, and the checks that apply at each level.
 
+mod local_reads;
 mod prefix;
 
 use crate::catalogue::WorkloadName;
@@ -7,6 +8,7 @@ use crate::check::{Axis, CheckResult, Checker, HistoryCheck, HistoryError, Monit
 use crate::model_check::model_checker_at;
 use crate::workload::Workload;
 use crate::{counter, register};
+use local_reads::LocalReads;
 use ordeal_checker::budget::Budget;
 use ordeal_checker::check::{Level, ModelName};
 use ordeal_checker::finding::{Details, Validity};
@@ -125,6 +127,57 @@ pub fn checks_at(workload: &dyn Workload, levels: &Levels) -> Vec<HistoryCheck> 
 /// those levels permit every response before the final reads.
 pub fn monitor_at(workload: &dyn Workload, levels: &Levels) -> Option<Box<dyn Monitor>> {
     workload.monitor_with(&|strictest, checks| choose_monitor(strictest, checks, levels))
+}
+
+/// Returns the strictest level of `workload` that `level` implies, and that a system with local
+/// reads can meet. Registers keep their level, because [`checks_with_local_reads`] exempts their
+/// reads from it.
+pub fn level_with_local_reads(workload: WorkloadName, level: Level) -> Level {
+    let strictest = match level {
+        _ if workload == WorkloadName::REGISTER => return level,
+        // The stricter levels add only the order of sessions and of real time.
+        Level::Isolation(_) => Level::Isolation(Isolation::Serializable),
+        _ => return Level::Eventual,
+    };
+    let mut levels = levels_of(workload).into_iter();
+    let common = levels.find(|other| level.implies(*other) && strictest.implies(*other));
+    common.unwrap_or(level)
+}
+
+/// Returns the checks like [`checks_at`], but reads of registers may be stale until the final ones.
+pub fn checks_with_local_reads(workload: &dyn Workload, levels: &Levels) -> Vec<HistoryCheck> {
+    workload.checks_with(&|check| permit_local_reads(check_at(check, levels)))
+}
+
+/// Returns the monitor that corresponds to [`checks_with_local_reads`].
+pub fn monitor_with_local_reads(
+    workload: &dyn Workload,
+    levels: &Levels,
+) -> Option<Box<dyn Monitor>> {
+    workload.monitor_with(&|strictest, checks| {
+        if !checks.iter().any(is_register_consistency) {
+            return choose_monitor(strictest, checks, levels);
+        }
+        if levels.get(&WorkloadName::REGISTER) == Some(&Level::Eventual) {
+            return None;
+        }
+        let check = checks.into_iter().find(is_register_consistency)?;
+        let check = permit_local_reads(check_at(check, levels));
+        Some(Box::new(PrefixMonitor::new(check)))
+    })
+}
+
+fn is_register_consistency(check: &HistoryCheck) -> bool {
+    check.workload() == WorkloadName::REGISTER.as_str() && check.axis() == Axis::Consistency
+}
+
+fn permit_local_reads(check: HistoryCheck) -> HistoryCheck {
+    if !is_register_consistency(&check) {
+        return check;
+    }
+    HistoryCheck::new(check.workload(), check.axis(), move || {
+        Box::new(LocalReads::new(check.start()))
+    })
 }
 
 /// Returns the check that replaces `check` at `levels`.

@@ -77,7 +77,8 @@ pub use request::Request;
 pub mod internal {
     pub use crate::declined::{DECLINED, is_declined};
     pub use crate::level::{
-        Levels, checks_at, closest_level, levels_of, meaning, monitor_at, needs_sessions,
+        Levels, checks_at, checks_with_local_reads, closest_level, level_with_local_reads,
+        levels_of, meaning, monitor_at, monitor_with_local_reads, needs_sessions,
         respects_real_time,
     };
     pub use crate::mixed::{is_on_lists, mix_of_all};

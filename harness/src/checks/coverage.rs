@@ -17,9 +17,10 @@ mod service;
 mod shards;
 mod tally;
 mod timing;
+mod unused_disks;
 
 use crate::custom::OperationKinds;
-use crate::evidence::Evidence;
+use crate::evidence::{Evidence, RunRecord};
 use crate::finding::check::Check;
 use crate::finding::facts::{
     ActiveFaults, ClassCount, FaultCoverage, FaultOutcome, UnconfirmedFault, Unhealed,
@@ -28,18 +29,20 @@ use crate::plan::PlannedWorkers;
 use crate::verdict::AxisVerdict;
 use activity::Activity;
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
-use ordeal_nemesis::internal::{FaultEffect, FaultReport};
+use ordeal_nemesis::internal::{FaultEffect, FaultKind, FaultReport};
 use ordeal_workloads::pairing::Operation;
 use ordeal_workloads::workload::Workload;
 use request::TimedRequest;
 use rule::{Round, lacking};
 use serde_json::json;
 use service::ServiceCoverage;
+use std::collections::BTreeMap;
 
 pub(super) use crash_points::finding as crash_points;
 pub(super) use data_failover::finding as data_failover;
 pub(super) use shards::finding as shards;
 pub(super) use timing::check_failover as failover;
+pub(super) use unused_disks::{finding as unused_disks, tested_class};
 
 /// The state of all coverage checks during one pass over a run's history.
 pub(super) struct Coverage<'a> {
@@ -117,15 +120,6 @@ pub(super) fn faults(coverage: &Coverage<'_>) -> Finding {
     let evidence = coverage.evidence;
     let series = rounds::classes(&coverage.service);
     let records = &evidence.record.faults;
-    let classes = series.iter().map(|class| {
-        let planned = class.rounds.len();
-        let confirmed = class
-            .rounds
-            .iter()
-            .filter(|round| round.is_confirmed())
-            .count();
-        (class.subject, ClassCount { planned, confirmed })
-    });
 
     let missing = Vec::from_iter(lacking(&series, Round::is_confirmed).map(|class| class.subject));
     // A failed heal counts here even if it did not prevent the check of the recovery.
@@ -147,7 +141,7 @@ pub(super) fn faults(coverage: &Coverage<'_>) -> Finding {
     };
 
     let facts = FaultCoverage {
-        classes: classes.collect(),
+        classes: class_counts(&evidence.record),
         outcome,
         short_time: timing::short_time(evidence),
     };
@@ -156,7 +150,14 @@ pub(super) fn faults(coverage: &Coverage<'_>) -> Finding {
     let started = records
         .iter()
         .filter(|report| !timing::is_unstarted(evidence, report));
-    let failed = started.filter(|report| !report.effect.is_installed() || !report.healed);
+    // A fault that an early stop has cut off never had the time to take effect.
+    let is_interrupted = matches!(facts.outcome, FaultOutcome::Interrupted { .. });
+    let is_unconfirmed = |report: &FaultReport| match report.effect {
+        FaultEffect::Installed(_) => false,
+        FaultEffect::Skipped(_) | FaultEffect::NoEffect(_) => !is_interrupted,
+        FaultEffect::Indeterminate(_) => true,
+    };
+    let failed = started.filter(|report| is_unconfirmed(report) || !report.healed);
     finding.anomalies = failed.map(fault_anomaly).collect();
 
     for (class, count) in facts.classes {
@@ -164,6 +165,19 @@ pub(super) fn faults(coverage: &Coverage<'_>) -> Finding {
         finding.statistics.insert(class.to_string(), counts);
     }
     finding
+}
+
+/// Counts the faults of each class. A power loss on unused disks is counted among the kills.
+fn class_counts(record: &RunRecord) -> BTreeMap<FaultKind, ClassCount> {
+    let mut counts: BTreeMap<FaultKind, ClassCount> = BTreeMap::new();
+    for report in &record.faults {
+        let tested = tested_class(report, record);
+        let class = tested.unwrap_or(report.planned.fault.class());
+        let count = counts.entry(class).or_default();
+        count.planned += 1;
+        count.confirmed += usize::from(tested.is_some());
+    }
+    counts
 }
 
 /// Returns the anomaly for a fault that was not confirmed or not healed.

@@ -1,8 +1,9 @@
 //! Determines the fault classes and the workloads that a run did not exercise.
 
+use super::coverage::tested_class;
 use crate::evidence::Evidence;
 use crate::verdict::NotExercised;
-use ordeal_nemesis::internal::{FaultEffect, FaultKind};
+use ordeal_nemesis::internal::FaultKind;
 use ordeal_workloads::pairing::Operation;
 use ordeal_workloads::workload::Workload;
 use std::collections::BTreeSet;
@@ -36,8 +37,7 @@ impl<'a> Exercised<'a> {
         let plan = &self.evidence.plan;
         let record = &self.evidence.record;
         let faults = record.faults.iter();
-        let confirmed = faults.filter(|fault| matches!(fault.effect, FaultEffect::Installed(_)));
-        let confirmed: BTreeSet<_> = confirmed.map(|fault| fault.planned.fault.class()).collect();
+        let confirmed = BTreeSet::from_iter(faults.filter_map(|fault| tested_class(fault, record)));
 
         // Custom faults and upgrades can be missed only if the target defines some.
         let model = plan.cluster.model();

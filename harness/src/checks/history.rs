@@ -4,8 +4,9 @@
 //! has acknowledged. The operations that succeeded in that time are *at risk*. If a check fails, it
 //! is repeated with those operations treated as indeterminate, and the second result counts.
 
-use super::History;
 use super::corrupt_reads::CorruptReads;
+use super::{History, Input};
+use crate::config::guarantees::Guarantees;
 use crate::config::span::Intervals;
 use crate::evidence::Evidence;
 use crate::failure::Failure;
@@ -43,6 +44,11 @@ impl WorkloadResults {
         results.map(|(_, result)| &result.finding)
     }
 
+    /// Returns the findings of all checks, in an order that depends only on the workload.
+    pub(super) fn all_findings(&self) -> impl Iterator<Item = &Finding> {
+        self.results.iter().map(|(_, result)| &result.finding)
+    }
+
     /// Returns the diagrams of the conflicting operations, if any check drew one.
     pub(crate) fn explanation(self) -> Option<String> {
         let results = self.results.into_iter();
@@ -73,6 +79,49 @@ pub(crate) fn check_history(
     workload: &dyn Workload,
     budget: &Budget,
 ) -> Result<WorkloadResults, Failure> {
+    let guarantees = &evidence.plan.checks.guarantees;
+    let doubted_codes = &BTreeSet::new();
+    check(
+        evidence,
+        history,
+        workload,
+        budget,
+        guarantees,
+        doubted_codes,
+    )
+}
+
+/// Runs the checks of the run in `input` again, on `history` and for `guarantees`. The failures
+/// whose error has one of the `doubted_codes` are treated as indeterminate.
+///
+/// # Errors
+/// If the history cannot be read.
+pub(super) fn check_variant(
+    input: &Input<'_>,
+    history: History<'_>,
+    budget: &Budget,
+    guarantees: &Guarantees,
+    doubted_codes: &BTreeSet<&str>,
+) -> Result<WorkloadResults, Failure> {
+    let (evidence, workload) = (input.evidence, input.workload);
+    check(
+        evidence,
+        history,
+        workload,
+        budget,
+        guarantees,
+        doubted_codes,
+    )
+}
+
+fn check(
+    evidence: &Evidence,
+    history: History<'_>,
+    workload: &dyn Workload,
+    budget: &Budget,
+    guarantees: &Guarantees,
+    doubted_codes: &BTreeSet<&str>,
+) -> Result<WorkloadResults, Failure> {
     let plan = &evidence.plan;
     if !plan.capabilities().has_history {
         return Ok(WorkloadResults::default());
@@ -84,18 +133,18 @@ pub(crate) fn check_history(
             let mut view = HistoryView {
                 at_risk,
                 kept,
-                splits_sessions: plan.checks.guarantees.needs_sessions()
-                    && !evidence.record.has_sessions,
+                doubted_codes,
+                splits_sessions: guarantees.needs_sessions() && !evidence.record.has_sessions,
                 splits: BTreeMap::new(),
             };
             Ok::<_, Failure>(history()?.map(move |event| Ok(view.rewrite(event?))))
         })
     };
 
-    let checks = plan.checks.history_checks(workload);
+    let checks = guarantees.checks(workload);
     let strict_results = run_checks(&checks, &Intervals::default(), &BTreeSet::new())?;
     let mut results = Vec::from_iter(checks.iter().map(HistoryCheck::axis).zip(strict_results));
-    let Some(window) = plan.checks.guarantees.loss_window else {
+    let Some(window) = guarantees.loss_window else {
         return Ok(WorkloadResults::new(results));
     };
 
@@ -208,6 +257,8 @@ struct HistoryView<'a> {
     at_risk: &'a Intervals,
     /// The `Event::index` of each success that is unchanged, even if it is at risk.
     kept: &'a BTreeSet<u64>,
+    /// The error codes of the failures that count as indeterminate.
+    doubted_codes: &'a BTreeSet<&'a str>,
     /// Whether a failure ends a session. It does in a run that kept no sessions, because the worker
     /// then continued with a new client.
     splits_sessions: bool,
@@ -233,6 +284,13 @@ impl HistoryView<'_> {
             if !found_nothing(&event.f, &Value::Null) {
                 event.value = Value::Null;
             }
+        }
+
+        let code = event.error.as_ref().map(|error| error.code.as_str());
+        let is_doubted = code.is_some_and(|code| self.doubted_codes.contains(code));
+        if is_doubted && event.kind == EventKind::Fail {
+            event.kind = EventKind::Info;
+            ends_process = true;
         }
 
         // Give the process a new id for each time that it has ended so far.
@@ -303,6 +361,7 @@ mod tests {
                 let mut view = HistoryView {
                     at_risk,
                     kept: &BTreeSet::new(),
+                    doubted_codes: &BTreeSet::new(),
                     splits_sessions: false,
                     splits: BTreeMap::new(),
                 };

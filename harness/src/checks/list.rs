@@ -81,6 +81,7 @@ pub(super) fn rules(check: Check) -> Vec<Rule> {
         Check::NodesUp => vec![on(Progress, needs_only_polls, Maybe(test_commands::nodes_up))],
 
         Check::Faults => vec![on(Coverage, always, One(faults))],
+        Check::DiskUse => vec![on(Coverage, always, Maybe(unused_disks))],
         Check::Operations => vec![on(Coverage, has_history, One(operations))],
         Check::Failover => vec![
             on(Coverage, must_fail_over, Maybe(failover)),
@@ -290,6 +291,10 @@ fn permitted_losses(survey: &Survey<'_>) -> Option<Finding> {
 
 fn faults(survey: &Survey<'_>) -> Finding {
     coverage::faults(&survey.coverage)
+}
+
+fn unused_disks(survey: &Survey<'_>) -> Option<Finding> {
+    coverage::unused_disks(survey.evidence)
 }
 
 fn operations(survey: &Survey<'_>) -> Finding {

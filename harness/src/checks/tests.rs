@@ -7,6 +7,7 @@ mod coverage;
 mod episodes;
 mod excuses;
 mod preconditions;
+mod promises;
 mod rules;
 mod stalls;
 
@@ -184,7 +185,9 @@ impl Run {
             results,
             messages: self.messages.clone(),
         };
-        super::verdict("run", &input).unwrap()
+        let mut verdict = super::verdict("run", &input).unwrap();
+        verdict.hints = super::hints(&verdict, &input, &DEFAULT_BUDGET).unwrap();
+        verdict
     }
 
     /// Returns the verdict with its distinct findings, given the `known` entries in TOML.

@@ -29,7 +29,6 @@ use ordeal_checker::format::{EventReader, Format};
 use ordeal_nemesis::allocator::release_free_memory;
 use ordeal_workloads::WorkloadName;
 use ordeal_workloads::check::{CheckResult, DEFAULT_BUDGET, HistoryCheck, checks_per_pass};
-use ordeal_workloads::internal::checks_at;
 use outcome::{CheckedFile, FileOutcome};
 use std::fs::Metadata;
 use std::path::Path;
@@ -284,7 +283,7 @@ fn check_run_history(
 ) -> Result<CheckedFile, Failure> {
     let guarantees = &workload.guarantees;
     let budget = budget(args);
-    let checks = checks_at(&*workload.load, &guarantees.levels);
+    let checks = guarantees.checks(&*workload.load);
     let ignored_window = guarantees.loss_window.map(|window| {
         format!("the plan's loss window of {window} applies only if the run directory is checked")
     });

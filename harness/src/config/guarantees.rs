@@ -10,13 +10,36 @@
 use crate::config::level::RequestedLevels;
 use crate::config::span::Span;
 use ordeal_checker::check::Level;
+use ordeal_nemesis::FaultClass;
 use ordeal_nemesis::internal::FaultKind;
 use ordeal_workloads::WorkloadName;
+use ordeal_workloads::check::{HistoryCheck, Monitor};
 use ordeal_workloads::internal::{
-    Levels, closest_level, levels_of, meaning, needs_sessions, respects_real_time,
+    Levels, checks_at, checks_with_local_reads, closest_level, level_with_local_reads, levels_of,
+    meaning, monitor_at, monitor_with_local_reads, needs_sessions, respects_real_time,
 };
+use ordeal_workloads::workload::Workload;
 use serde::{Deserialize, Deserializer, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
+
+/// The faults that a system without persistence need not survive: those of disks, and those that
+/// may restart a node. A node that forgets its log or its vote can break any guarantee, even if it
+/// is the only one that restarts.
+const NEED_PERSISTENCE: [FaultKind; 10] = [
+    FaultKind::Kill,
+    FaultKind::Stop,
+    FaultKind::CrashLoop,
+    FaultKind::StartKill,
+    FaultKind::Memory,
+    FaultKind::PowerLoss,
+    FaultKind::Disk,
+    FaultKind::Damage,
+    FaultKind::Membership,
+    FaultKind::Upgrade,
+];
+
+/// The reason for which generated plans omit those faults.
+pub(crate) const NO_PERSISTENCE: &str = "the target declares that nothing is persisted";
 
 /// A `[guarantees]` table.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -165,6 +188,35 @@ impl Guarantees {
             Some((*workload, declared.or(strictest(*workload))?))
         };
         self.levels = workloads.iter().filter_map(level).collect();
+        if self.has_local_reads() {
+            self.permit_local_reads();
+        }
+    }
+
+    /// Declares local reads, and lowers the levels that forbid them.
+    pub(crate) fn permit_local_reads(&mut self) {
+        self.reads = Some(Reads::Local);
+        for (workload, level) in &mut self.levels {
+            *level = level_with_local_reads(*workload, *level);
+        }
+    }
+
+    /// Returns the checks of `workload` for these guarantees.
+    pub(crate) fn checks(&self, workload: &dyn Workload) -> Vec<HistoryCheck> {
+        if self.has_local_reads() {
+            checks_with_local_reads(workload, &self.levels)
+        } else {
+            checks_at(workload, &self.levels)
+        }
+    }
+
+    /// Returns the monitor that applies those checks while a run is in progress, if there is one.
+    pub(crate) fn monitor(&self, workload: &dyn Workload) -> Option<Box<dyn Monitor>> {
+        if self.has_local_reads() {
+            monitor_with_local_reads(workload, &self.levels)
+        } else {
+            monitor_at(workload, &self.levels)
+        }
     }
 
     /// Sets the levels that `--level` requests for a run of `workloads`. A level that names no
@@ -198,6 +250,13 @@ impl Guarantees {
             }
         }
         if !applied.is_empty() {
+            // A level that is requested for registers applies to their reads too.
+            if applied
+                .iter()
+                .any(|(name, _)| *name == WorkloadName::REGISTER)
+            {
+                self.reads = None;
+            }
             self.levels.extend(applied);
             return Ok(());
         }
@@ -231,6 +290,18 @@ impl Guarantees {
     /// Returns true if the system declares `persistence = "none"`.
     pub(crate) fn persists_nothing(&self) -> bool {
         self.persistence == Some(Persistence::None)
+    }
+
+    /// Returns true if the system need not survive faults of `class`, because it persists nothing.
+    pub(crate) fn excludes(&self, class: FaultKind) -> bool {
+        self.persists_nothing() && NEED_PERSISTENCE.contains(&class)
+    }
+
+    /// Returns the classes that it [excludes](Self::excludes), each with the reason.
+    pub(crate) fn excluded_classes(&self) -> impl Iterator<Item = (FaultClass, String)> {
+        let classes = FaultClass::ALL.into_iter();
+        let excluded = classes.filter(|class| self.excludes((*class).into()));
+        excluded.map(|class| (class, NO_PERSISTENCE.to_owned()))
     }
 
     /// Returns true if some level depends on which operations belong to one session.

@@ -8,7 +8,7 @@ use super::MachineLoad;
 use crate::config::span::Span;
 use crate::failure::Failure;
 use crate::finding::facts::{
-    ActiveFaults, Closing, Convergence, LostFiles, MemberDoubt, Overload, OwnCommands,
+    ActiveFaults, Closing, Convergence, DiskUse, LostFiles, MemberDoubt, Overload, OwnCommands,
     StalledGroup, Unhealed,
 };
 use crate::finding::known::KnownEntry;
@@ -137,6 +137,10 @@ pub(crate) struct RunRecord {
     /// Whether sync(2) and syncfs(2) had no effect on the simulated disks.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) sync_ignored: bool,
+    /// The nodes that changed their data directories while clients wrote, and the others. Older
+    /// runs and those of external clusters did not measure it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) disk_use: Option<DiskUse>,
     /// The socket calls that the sandbox without namespaces refused, although Linux allows them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) denials: Vec<Denial>,

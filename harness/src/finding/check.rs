@@ -55,6 +55,7 @@ checks! {
     /// The recovery of a target without a history, whose nodes need only answer status polls.
     NodesUp = "recovery",
     Faults = "faults",
+    DiskUse = "disk_use",
     Operations = "operations",
     Failover = "failover",
     ReportedGroups = "reported_groups",

@@ -14,6 +14,7 @@ mod excuses;
 mod groups;
 mod outcomes;
 mod progress;
+mod promises;
 mod trace;
 
 pub(crate) use assertions::{
@@ -41,6 +42,7 @@ pub(crate) use progress::{
     NodeOutput, NodeReport, ProbeCutShort, Promptness, RecoveryOutcome, RecoverySummary,
     ReplicationLag, Stall, StalledGroup, StalledGroups, Stalls,
 };
+pub(crate) use promises::{DiskUse, Hint, RuleDependence, Suggestion, UnusedDisks, WeakerPromise};
 pub(crate) use trace::{
     InvariantClass, ReachedSituations, TraceGap, TraceOutcome, TraceSummary, TraceViolation,
 };

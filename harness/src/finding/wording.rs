@@ -11,6 +11,7 @@ mod denials;
 mod episodes;
 mod excuses;
 mod progress;
+mod promises;
 #[cfg(test)]
 mod tests;
 mod trace;

@@ -4,7 +4,6 @@ use crate::config::guarantees::Guarantees;
 use crate::config::level::RequestedLevels;
 use crate::config::span::Span;
 use ordeal_workloads::check::{HistoryCheck, Monitor};
-use ordeal_workloads::internal::{checks_at, monitor_at};
 use ordeal_workloads::workload::Workload;
 
 /// The standard to which the run is held.
@@ -29,7 +28,7 @@ pub(crate) struct CheckSettings {
 impl CheckSettings {
     /// Returns the checks of `workload` at the guaranteed levels.
     pub(crate) fn history_checks(&self, workload: &dyn Workload) -> Vec<HistoryCheck> {
-        checks_at(workload, &self.guarantees.levels)
+        self.guarantees.checks(workload)
     }
 
     /// Returns the monitor that checks `workload` at the guaranteed levels while the run is in
@@ -39,6 +38,6 @@ impl CheckSettings {
         if self.guarantees.loss_window.is_some() {
             return None;
         }
-        monitor_at(workload, &self.guarantees.levels)
+        self.guarantees.monitor(workload)
     }
 }

@@ -6,8 +6,9 @@
 use super::Plan;
 use super::backends::DiskSetting;
 use super::error::PlanError;
-use super::faults::Pacing;
+use super::faults::{FaultSource, Pacing};
 use super::site_limits::SiteLimits;
+use crate::config::guarantees::NO_PERSISTENCE;
 use crate::target::Target;
 use ordeal_nemesis::FaultClass;
 use ordeal_nemesis::disk::DiskBackendPreference;
@@ -133,6 +134,12 @@ impl<'a> FaultSupport<'a> {
 
     /// Returns the reason why the plan, the target or `group` excludes a class that `fault` needs.
     fn class_obstacle(&self, fault: &FaultSpec, group: &str) -> Option<String> {
+        // In a session, the user chooses each fault, and may want to see what a restart does.
+        let is_generated = self.plan.faults.source() == FaultSource::Nemesis;
+        if is_generated && self.plan.checks.guarantees.excludes(fault.class()) {
+            return Some(NO_PERSISTENCE.to_owned());
+        }
+
         let exclusion_reason = |class: FaultClass| {
             if let Some(reason) = self.plan.injection.excluded_faults.get(&class) {
                 return Some(reason.clone());

@@ -53,6 +53,7 @@ impl<'a> FaultGenerator<'a> {
             _ => ExcludedFaults::new(),
         };
         if injection.nemesis.is_combined() {
+            excluded.extend(self.plan.checks.guarantees.excluded_classes());
             excluded.extend(unsupported.clone());
         }
         self.plan.injection.excluded_faults = excluded;

@@ -5,6 +5,7 @@
 //! has accepted it.
 
 use super::figure::listed;
+use crate::config::guarantees::{Guarantees, NO_PERSISTENCE};
 use crate::finding::anomaly_kind::AnomalyKind;
 use crate::finding::axis::Axis;
 use crate::finding::check::Check;
@@ -213,7 +214,10 @@ pub(super) fn outcomes(verdict: &Verdict) -> String {
 
 /// Returns the labeled notes on the limits of a run's coverage. They list either the tested or the
 /// untested fault classes, whichever are fewer.
-pub(super) fn not_exercised(missing: &NotExercised) -> Vec<(&'static str, String)> {
+pub(super) fn not_exercised(
+    missing: &NotExercised,
+    guarantees: &Guarantees,
+) -> Vec<(&'static str, String)> {
     // `released` is `None` for the kinds of fault that are not a `FaultClass`. Few targets support
     // those, so one that is not listed as missing may not have been tested either. They are
     // therefore never named as tested.
@@ -224,6 +228,13 @@ pub(super) fn not_exercised(missing: &NotExercised) -> Vec<(&'static str, String
         classes.partition(|class| missing.fault_classes.contains(class));
     let names =
         |classes: &[&FaultKind]| Vec::from_iter(classes.iter().map(ToString::to_string)).join(", ");
+    // The classes that the target's guarantees rule out are listed apart, with that reason.
+    let (excluded, absent): (Vec<&FaultKind>, Vec<_>) = absent
+        .into_iter()
+        .partition(|class| guarantees.excludes(**class));
+    let excluded =
+        (!excluded.is_empty()).then(|| format!("{}, because {NO_PERSISTENCE}", names(&excluded)));
+
     let (tested, faults) = match (absent.len(), present.len()) {
         (0, _) => (None, None),
         (_, 0) => (Some("without faults".to_owned()), None),
@@ -234,7 +245,7 @@ pub(super) fn not_exercised(missing: &NotExercised) -> Vec<(&'static str, String
     };
     let workloads = &missing.workloads;
     let workloads = (!workloads.is_empty()).then(|| format!("workloads: {}", workloads.join(", ")));
-    let untested = faults.into_iter().chain(workloads);
+    let untested = excluded.into_iter().chain(faults).chain(workloads);
     let untested = untested.reduce(|all, part| format!("{all}; {part}"));
     let notes = [("tested", tested), ("not tested", untested)].into_iter();
     notes

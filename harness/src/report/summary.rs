@@ -7,6 +7,7 @@
 //! older version stored it, its stored summary is shown instead.
 
 mod coverage;
+mod hints;
 
 use super::anomaly_text::AnomalyText;
 use super::sentence::{
@@ -61,6 +62,8 @@ pub(super) enum Topic {
     /// What the run did and did not test.
     Coverage,
     CrashPoints,
+    /// What the user may have to change. It is never shortened.
+    Advice,
 }
 
 impl From<(&'static str, String)> for Note {
@@ -122,7 +125,9 @@ impl Summary {
         let durability = &verdict.durability;
         let about_findings = super::findings::notes(verdict).into_iter().map(Note::from);
         let mut notes = Vec::from_iter(about_findings.chain(notes(verdict)));
-        let untested = verdict.not_exercised.iter().flat_map(not_exercised);
+        notes.extend(hints::notes(verdict));
+        let untested = verdict.not_exercised.iter();
+        let untested = untested.flat_map(|missing| not_exercised(missing, &verdict.guarantees));
         notes.extend(untested.map(|note| Note::from(note).about(Topic::Coverage)));
         notes.extend(verdict.coverage.findings.iter().find_map(crash_points_note));
         notes.extend(unchecked_note(Axis::Consistency, consistency));

@@ -168,10 +168,14 @@ fn notes(summary: &Summary, brevity: Brevity) -> String {
         let is_hidden = match topic {
             Topic::CrashPoints => brevity >= Brevity::NoPassedChecks,
             Topic::Coverage => hides_coverage(summary, brevity),
-            Topic::Result => false,
+            Topic::Result | Topic::Advice => false,
+        };
+        let lines_max = match topic {
+            Topic::Advice => usize::MAX,
+            _ => brevity.other_lines().max(2),
         };
         if !is_hidden {
-            block += &clip(&wrap(&margin(label), text), brevity.other_lines().max(2));
+            block += &clip(&wrap(&margin(label), text), lines_max);
         }
     }
     block

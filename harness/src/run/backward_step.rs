@@ -24,6 +24,11 @@ impl SteppedBack {
         plan: &Plan,
         nodes: &dyn Lifecycle,
     ) -> Vec<Node> {
+        // A restart would make the node lose its state.
+        if plan.checks.guarantees.persists_nothing() {
+            return Vec::new();
+        }
+
         let stalling_faults = faults.iter().filter(|fault| {
             fault
                 .backward_step_end_ns()

@@ -5,7 +5,7 @@ use crate::store::RunDirectory;
 use ordeal_checker::protocol::Kind;
 use ordeal_nemesis::Node;
 use ordeal_nemesis::disk::{Damage, DiskError, DiskFaultId, DiskFaultKind, Disks, Keep};
-use ordeal_nemesis::internal::{Aim, CrashPoints};
+use ordeal_nemesis::internal::{Aim, CrashPoints, Inventory};
 use ordeal_nemesis::proof::{Damaged, Lost};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -73,6 +73,7 @@ impl Disks for ReportedDisks {
         lose_power(node: Node, keep: Keep, seed: u64) -> Result<Lost, DiskError>;
         lost_files(node: Node) -> Vec<PathBuf>;
         flush() -> Result<(), DiskError>;
+        inventory(node: Node) -> Option<std::io::Result<Inventory>>;
         honors_sync() -> bool;
         crash_points() -> Option<&Arc<CrashPoints>>;
         met(id: DiskFaultId) -> Result<u64, DiskError>;

@@ -30,6 +30,7 @@ use super::{
     delayed_reply::DelayedReplies,
     disk_state::DiskState,
     fuse_server,
+    inventory::Inventory,
     mount::Mount,
     page_store::PageStore,
     sync_calls::SyncCalls,
@@ -136,15 +137,20 @@ impl FuseDisks {
         command: &mut Command,
         clocks: Option<&VdsoClocks>,
     ) -> io::Result<()> {
-        let Some(disk) = self.disks.get(&node) else {
+        let Some(sync_calls) = self.interceptor(node) else {
             return Ok(());
         };
         let mut interceptors = Vec::from_iter(clocks.and_then(|clocks| clocks.interceptor(node)));
-        interceptors.push(disk.sync_calls.interceptor());
+        interceptors.push(sync_calls);
         // The node still starts if the filter cannot be installed. `honors_sync` reports that.
         let is_required = false;
         crate::intercept::filter(interceptors, is_required)
             .map(|filter| filter.install_before_exec(command))
+    }
+
+    /// Returns the handler for the sync(2) and syncfs(2) calls of one process tree of `node`.
+    pub(crate) fn interceptor(&self, node: Node) -> Option<Box<dyn crate::intercept::Interceptor>> {
+        Some(self.disks.get(&node)?.sync_calls.interceptor())
     }
 
     fn disk(&self, node: Node) -> Result<&Disk, DiskError> {
@@ -184,6 +190,14 @@ impl Disks for FuseDisks {
             disk.forget_unsynced();
         }
         Ok(())
+    }
+
+    /// Reads the volume, because this process serves the mount: if it were killed during a request
+    /// of its own, it would wait for the reply forever.
+    fn inventory(&self, node: Node) -> Option<io::Result<Inventory>> {
+        let disk = self.disks.get(&node)?;
+        let written = disk.sync_calls.write_mapped_pages();
+        Some(written.map(|()| Inventory::of_volume(&disk.state().volume)))
     }
 
     fn honors_sync(&self) -> bool {

@@ -305,6 +305,9 @@ impl<'a> ScheduleGenerator<'a> {
         if self.nemesis.is_combined() {
             let disk = self.plan.backends.disk;
             faults.retain(|planned| !disk.lacks(&planned.fault) && is_possible(planned));
+            // The planner was told to omit the released classes, but upgrades are not among them.
+            let guarantees = &self.plan.checks.guarantees;
+            faults.retain(|planned| !guarantees.excludes(planned.fault.class()));
             return;
         }
 

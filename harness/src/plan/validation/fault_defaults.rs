@@ -109,7 +109,8 @@ impl<'a> FaultDefaults<'a> {
         let topology = cluster.topology();
         let mut groups = topology.groups().into_iter();
         let is_supported = groups.all(|group| !cluster.unsupported_in(group).contains(&class));
-        let is_excluded = self.plan.injection.excluded_faults.contains_key(&class);
+        let is_excluded = self.plan.injection.excluded_faults.contains_key(&class)
+            || guarantees.excludes(class.into());
         is_supported && !is_excluded && !may_lose_writes
     }
 

@@ -94,6 +94,52 @@ mod tests {
     }
 
     #[test]
+    fn local_reads_lower_only_the_levels_that_forbid_them() {
+        let local = "guarantees.reads = 'local'\nnemesis = 'none'";
+        for (workload, expected) in [
+            ("register", "linearizable"),
+            ("counter", "eventual"),
+            ("append", "serializable"),
+        ] {
+            let file = format!("{local}\nworkload = '{workload}'");
+            assert_eq!(level("", &file).unwrap(), expected);
+        }
+
+        let stored = plan("", local).unwrap().to_toml();
+        let is_local = |flags| {
+            plan(flags, &stored)
+                .unwrap()
+                .checks
+                .guarantees
+                .has_local_reads()
+        };
+        assert!(is_local("") && !is_local("level = 'linearizable'"));
+    }
+
+    #[test]
+    fn generated_faults_restart_no_node_that_persists_nothing() {
+        use ordeal_nemesis::internal::FaultKind::{
+            Admin, Clock, Custom, Packet, Partition, Pause, SlowCpu,
+        };
+        let harmless = [Pause, SlowCpu, Partition, Packet, Clock, Admin, Custom];
+        let none = "guarantees.persistence = 'none'";
+        for target in ["raft", "etcd", "valkey"] {
+            for (seed, nemesis) in (1..).zip(["mixed", "mixed", "swarm", "flip-flop"]) {
+                let file = format!("target = '{target}'\nnemesis = '{nemesis}'\nseed = {seed}");
+                let plan = plan("", &format!("{file}\n{none}")).unwrap();
+                let classes = Vec::from_iter(plan.classes().into_keys());
+                assert!(
+                    classes.iter().all(|class| harmless.contains(class)),
+                    "{file}: {classes:?}"
+                );
+                assert!(nemesis != "mixed" || classes.contains(&Partition), "{file}");
+                assert!(!plan.phases.closing.final_restart, "{file}");
+            }
+        }
+        assert!(!plan("nemesis = 'kill'", none).unwrap().classes().is_empty());
+    }
+
+    #[test]
     fn stored_plan_without_levels_keeps_the_strictest() {
         let stored = format!("format = 1\n{RUN}[options]\nisolation = 'read-committed'");
         assert_eq!(level("", &stored), None);

@@ -11,8 +11,9 @@ use serde::Deserialize;
 use std::cmp::Reverse;
 
 /// The checks that have a line even if they are valid, with its label.
-const ALWAYS_SHOWN: [(Check, &str); 9] = [
+const ALWAYS_SHOWN: [(Check, &str); 10] = [
     (Check::Faults, "faults"),
+    (Check::DiskUse, "disks"),
     (Check::Events, "events"),
     (Check::TestCommands, "commands"),
     (Check::Closing, "closing"),
@@ -40,7 +41,7 @@ pub(super) fn coverage_line(finding: &Finding) -> Option<StatusLine> {
     };
     let essential = if Check::Faults.produced(finding) {
         Essential::Always
-    } else if Check::ReportedGroups.produced(finding) {
+    } else if Check::ReportedGroups.produced(finding) || Check::DiskUse.produced(finding) {
         Essential::InValidRuns
     } else {
         Essential::Never

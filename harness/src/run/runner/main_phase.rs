@@ -11,7 +11,7 @@ use super::prompt;
 use super::workers::Workers;
 use crate::config::span::Span;
 use crate::evidence::RunRecord;
-use crate::finding::facts::{LostFiles, OwnCommands};
+use crate::finding::facts::{DiskUse, LostFiles, OwnCommands};
 use crate::run::error::RunError;
 use crate::run::injection::Injection;
 use ordeal_checker::history::Time;
@@ -35,6 +35,7 @@ pub(super) struct MainRecord {
     unstarted: Vec<u32>,
     lost_files: Vec<LostFiles>,
     sync_ignored: bool,
+    disk_use: Option<DiskUse>,
     stopped: Time,
     healed: Time,
 }
@@ -49,6 +50,7 @@ impl MainRecord {
         record.unstarted = self.unstarted;
         record.lost_files = self.lost_files;
         record.sync_ignored = self.sync_ignored;
+        record.disk_use = self.disk_use;
         record.phases.stopped = self.stopped;
         record.phases.healed = self.healed;
     }
@@ -173,6 +175,8 @@ impl<'r, 'a> MainPhase<'r, 'a> {
         while let Some(result) = self.workers.join_next().await {
             result?;
         }
+
+        self.record.disk_use = run.cluster.disk_use.measure(&run.deployed).await;
 
         // The recovery is timed from the last heal, or from now if a node has only just restarted.
         let has_restarted = healed::restart_exited_nodes(run, &reports)?;

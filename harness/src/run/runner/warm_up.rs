@@ -56,10 +56,22 @@ impl<'r, 'a> WarmUp<'r, 'a> {
             self.run.cluster.revival.allow(requests);
         }
 
+        // Without clients, a node has no reason to store anything.
+        let run = &*self.run;
+        let capabilities = run.plan.capabilities();
+        if capabilities.has_history || capabilities.has_test_commands {
+            let meter = &run.cluster.disk_use;
+            meter.begin(&run.plan, run.setting, &run.deployed).await;
+        }
+
         let trial_workers = self.adapt_pace().await?;
         self.start_workers(trial_workers).await?;
         self.wait().await;
         self.report_crash();
+
+        // No node has restarted yet, so the smallest change shows that it uses its disk. The main
+        // phase examines the other nodes again, and records the result.
+        self.run.cluster.disk_use.measure(&self.run.deployed).await;
 
         // In a real cluster, the files of the installation reach the disk long before the first
         // crash. Flush them, so that a power loss cannot destroy them, unless the plan is meant to

@@ -9,7 +9,7 @@ use crate::store::files;
 use flate2::CrcWriter;
 use ordeal_nemesis::Node;
 use ordeal_nemesis::disk::{Damage, DiskError, DiskFaultId, DiskFaultKind, Disks, Keep};
-use ordeal_nemesis::internal::{Aim, CrashPoints};
+use ordeal_nemesis::internal::{Aim, CrashPoints, Inventory};
 use ordeal_nemesis::proof::{Damaged, Lost};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
@@ -148,6 +148,7 @@ impl Disks for WatchedDisks {
     delegate_to_disks! {
         remember() -> ();
         lost_files(node: Node) -> Vec<PathBuf>;
+        inventory(node: Node) -> Option<io::Result<Inventory>>;
         honors_sync() -> bool;
         crash_points() -> Option<&Arc<CrashPoints>>;
         install(node: Node, kind: DiskFaultKind) -> Result<DiskFaultId, DiskError>;
