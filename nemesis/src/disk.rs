@@ -26,6 +26,7 @@ mod journal;
 pub(crate) mod line_file;
 mod loop_disks;
 mod mount;
+mod overlay;
 mod page_store;
 mod ranges;
 mod reach;
@@ -43,6 +44,8 @@ use std::{path::PathBuf, sync::Arc};
 
 use serde::{Deserialize, Serialize};
 
+#[doc(hidden)]
+pub use self::overlay::OVERLAY_WORK;
 pub use self::{
     backend::{DiskBackend, DiskBackendPreference, DiskChoice, DiskNameError},
     disk_state::DEFAULT_CAPACITY,

@@ -38,7 +38,8 @@ use super::{
     delayed_reply::DelayedReplies,
     disk_state::DiskState,
     file::File,
-    volume::{NewInode, Volume},
+    overlay,
+    volume::{Attributes, NewInode, Volume},
 };
 use crate::{crash_point::DiskOperation, sync::lock};
 
@@ -266,7 +267,18 @@ impl FuseServer {
         if flags.contains(RenameFlags::RENAME_NOREPLACE) && exists {
             return Err(Errno::EEXIST);
         }
-        state.volume.rename(from, to, now)?;
+        if flags.contains(RenameFlags::RENAME_WHITEOUT) {
+            let whiteout = Attributes {
+                mode: 0,
+                ..state.volume.inode(from.0)?.attributes
+            };
+            state.volume.rename_leaving(from, to, Some(whiteout), now)?;
+        } else {
+            state.volume.rename(from, to, now)?;
+        }
+        if overlay::is_temporary(from.1) {
+            overlay::persist_copy_up(&mut state.volume, to)?;
+        }
         self.note_name(&state.volume, to);
         Ok(())
     }

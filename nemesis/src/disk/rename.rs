@@ -6,7 +6,7 @@ use nix::errno::Errno;
 
 use super::{
     journal::DirectoryEdit,
-    volume::{InodeKind, ROOT, Volume, check_length},
+    volume::{Attributes, InodeKind, ROOT, Special, Volume, check_length},
 };
 
 impl Volume {
@@ -15,6 +15,18 @@ impl Volume {
         &mut self,
         from: (u64, &OsStr),
         to: (u64, &OsStr),
+        now: Duration,
+    ) -> Result<(), Errno> {
+        self.rename_leaving(from, to, None, now)
+    }
+
+    /// Like [`Volume::rename`]. With `whiteout`, the same step puts a whiteout with those
+    /// attributes at `from`.
+    pub(super) fn rename_leaving(
+        &mut self,
+        from: (u64, &OsStr),
+        to: (u64, &OsStr),
+        whiteout: Option<Attributes>,
         now: Duration,
     ) -> Result<(), Errno> {
         let (from_parent, from_name) = from;
@@ -32,10 +44,14 @@ impl Volume {
         if self.is_within(to_parent, number) {
             return Err(Errno::EINVAL);
         }
-        let edits = vec![
-            DirectoryEdit::remove(from_parent, from_name),
-            DirectoryEdit::put(to_parent, to_name, number),
-        ];
+        let vacate = match whiteout {
+            Some(attributes) => {
+                let whiteout = self.add(InodeKind::Special(Special::Whiteout), attributes);
+                DirectoryEdit::put(from_parent, from_name, whiteout)
+            }
+            None => DirectoryEdit::remove(from_parent, from_name),
+        };
+        let edits = vec![vacate, DirectoryEdit::put(to_parent, to_name, number)];
         self.edit(edits, now);
         Ok(())
     }

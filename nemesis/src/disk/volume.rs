@@ -74,6 +74,8 @@ pub(super) enum InodeKind {
 pub(super) enum Special {
     Fifo,
     Socket,
+    /// The marker with which overlayfs hides a deleted file.
+    Whiteout,
 }
 
 /// The kind of inode for [`Volume::make`] to create.
@@ -150,7 +152,7 @@ impl Volume {
         self.add(InodeKind::File(File::new(&self.store)), attributes)
     }
 
-    fn add(&mut self, kind: InodeKind, attributes: Attributes) -> u64 {
+    pub(super) fn add(&mut self, kind: InodeKind, attributes: Attributes) -> u64 {
         let number = self.next_inode;
         self.next_inode += 1;
 

@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     crash_point::DiskOperation,
-    disk::{change::FileChange, disk_state::DiskState, volume::Volume},
+    disk::{change::FileChange, disk_state::DiskState, overlay, volume::Volume},
 };
 
 /// The attributes that one request sets.
@@ -81,6 +81,7 @@ impl FuseServer {
             state.make()?;
             let now = state.now();
             state.volume.link(number.0, parent.0, name, now)?;
+            overlay::persist_copy_up(&mut state.volume, (parent.0, name))?;
             self.note_name(&state.volume, (parent.0, name));
             Ok(number.0)
         };

@@ -14,7 +14,7 @@ use nix::errno::Errno;
 
 use crate::{
     crash_point::DiskOperation,
-    disk::{crash_points::CrashPoints, volume::ROOT},
+    disk::{OVERLAY_WORK, crash_points::CrashPoints, volume::ROOT},
     node::Node,
     sync::lock,
 };
@@ -100,6 +100,10 @@ impl MountPoints {
 
 impl Passage {
     fn pass(&self, is_after: bool) -> Result<(), Errno> {
+        // The housekeeping of overlayfs is not an operation of the node.
+        if self.path.split('/').next() == Some(OVERLAY_WORK) {
+            return Ok(());
+        }
         self.points
             .pass(self.caller, self.operation, &self.path, is_after)
     }

@@ -39,6 +39,7 @@ pub(super) fn file_type(inode: &Inode) -> FileType {
         InodeKind::Symlink(_) => FileType::Symlink,
         InodeKind::Special(Special::Fifo) => FileType::NamedPipe,
         InodeKind::Special(Special::Socket) => FileType::Socket,
+        InodeKind::Special(Special::Whiteout) => FileType::CharDevice,
     }
 }
 

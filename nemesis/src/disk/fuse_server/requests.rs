@@ -102,7 +102,7 @@ impl Filesystem for FuseServer {
         name: &OsStr,
         mode: u32,
         _umask: u32,
-        _rdev: u32,
+        device: u32,
         owner: Owner,
         reply: ReplyEntry,
     ) {
@@ -110,6 +110,7 @@ impl Filesystem for FuseServer {
             0 | libc::S_IFREG => NewInode::File,
             libc::S_IFIFO => NewInode::Special(Special::Fifo),
             libc::S_IFSOCK => NewInode::Special(Special::Socket),
+            libc::S_IFCHR if device == 0 => NewInode::Special(Special::Whiteout),
             // Device files are not supported. A mount from before a power loss returns EIO instead,
             // as it does for every request.
             _ => return reply_entry(self.state().and(Err(Errno::EPERM)), reply),

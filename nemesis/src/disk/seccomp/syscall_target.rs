@@ -12,7 +12,7 @@ use std::{
 };
 
 use super::operation::{SyscallTarget, word};
-use crate::sys::Syscall;
+use crate::{disk::overlay, sys::Syscall};
 
 /// The maximum length of a path that the kernel accepts.
 const PATH_MAX: usize = 4096;
@@ -58,7 +58,7 @@ fn foreign_root(call: &Syscall) -> Option<PathBuf> {
 }
 
 /// Returns true if the caller is in a container, and its `path` is in `directory` or in a mount of
-/// one of its subdirectories.
+/// one of its subdirectories, which may be an overlay.
 fn is_in_volume(directory: &Path, call: &Syscall, path: &Path) -> bool {
     let Some(root) = foreign_root(call) else {
         return false;
@@ -66,6 +66,9 @@ fn is_in_volume(directory: &Path, call: &Syscall, path: &Path) -> bool {
     let Ok(below) = path.strip_prefix(&root).or_else(|_| path.strip_prefix("/")) else {
         return false;
     };
+    if overlay::leads_to(directory, &root.join(below)) {
+        return true;
+    }
     let entries = fs::read_dir(directory).into_iter().flatten().flatten();
     // The container has other paths for its volumes, so compare devices and inodes instead.
     let volumes = entries
