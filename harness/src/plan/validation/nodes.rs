@@ -24,6 +24,15 @@ pub(super) fn count(draft: &Draft, target: &dyn Target, seed: u64) -> Result<u16
         )));
     }
 
+    let literal = system.filter(|system| system.has_literal_commands());
+    if let Some((count, nodes)) = literal.map(Description::default_nodes).zip(draft.nodes)
+        && count != nodes
+    {
+        return Err(PlanError::Invalid(format!(
+            "the target's `commands` start {count} nodes, but `nodes` is {nodes}; remove it"
+        )));
+    }
+
     let options = draft.options.clone().unwrap_or_default();
     let min = system.map_or(1, |system| system.min_nodes(&options));
     let max = target.sizes().map_or(NODES_MAX, |sizes| *sizes.end());
