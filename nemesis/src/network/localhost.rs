@@ -119,7 +119,12 @@ impl Localhost {
     fn claim_ephemeral(&self, node: Node, socket: HeldSocket) {
         let port = None;
         let entry = EphemeralSocket { node, socket, port };
-        insert_bounded(&mut lock(&self.ephemeral), socket.inode, entry);
+        let mut sockets = lock(&self.ephemeral);
+        // Short-lived client sockets must not displace a listener.
+        if sockets.len() >= SOCKETS_MAX {
+            sockets.retain(|_, entry| entry.socket.is_open());
+        }
+        insert_bounded(&mut sockets, socket.inode, entry);
     }
 
     /// Connects the UDP `socket` of `node` again as soon as `peer` has an owner.

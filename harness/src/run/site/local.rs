@@ -61,6 +61,45 @@ impl LocalSite {
             Isolation::Unprivileged(mark) => Some(*mark),
         }
     }
+
+    fn create_network(
+        &self,
+        plan: &Plan,
+        setting: &RunSetting,
+        clocks: Option<Arc<VdsoClocks>>,
+        localhost: Option<&Arc<Localhost>>,
+    ) -> Result<CreatedNetwork, RunError> {
+        let nodes = plan.processes();
+        Ok(match &self.isolation {
+            Isolation::Namespaces(sandbox, backend) => CreatedNetwork {
+                network: backend
+                    .create(sandbox, nodes, plan.backends.tcp_backoff)?
+                    .into(),
+                relay: None,
+                disks: None,
+            },
+            Isolation::Unprivileged(mark) => {
+                let disks = self.disks.map(|_| seccomp_disks(plan, &setting.directory));
+                let disks = disks.transpose()?.map(Arc::new);
+                let relay = create_relay(*mark, nodes, disks.clone(), clocks, localhost)?;
+                let relay = Arc::new(relay);
+                CreatedNetwork {
+                    network: relay.clone(),
+                    relay: Some(relay),
+                    disks: disks.map(|disks| disks as Arc<dyn Disks>),
+                }
+            }
+        })
+    }
+}
+
+/// The network of a run, before any node has started.
+struct CreatedNetwork {
+    network: Arc<dyn Network>,
+    /// The same object as `network`, in a run without namespaces.
+    relay: Option<Arc<Relay>>,
+    /// The disk backend of a run without namespaces, which must exist before the relay does.
+    disks: Option<Arc<dyn Disks>>,
 }
 
 /// Returns true if the process `pid` has the run's `mark`. A run without one has a pid namespace,
@@ -85,25 +124,11 @@ impl Site for LocalSite {
         let clocks = plan.sets_clocks().then(clocks);
 
         let localhost = shared_localhost(plan, setting);
-
-        // Without namespaces, the relay needs the disk backend, which is therefore created first.
-        let mut disks = None;
-        let mut relay = None;
-        let network: Arc<dyn Network> = match &self.isolation {
-            Isolation::Namespaces(sandbox, backend) => backend
-                .create(sandbox, nodes, plan.backends.tcp_backoff)?
-                .into(),
-            Isolation::Unprivileged(mark) => {
-                let seccomp = disk_kind.map(|_| seccomp_disks(plan, &directory).map(Arc::new));
-                let seccomp = seccomp.transpose()?;
-                disks = seccomp.clone().map(|seccomp| seccomp as Arc<dyn Disks>);
-                let created =
-                    create_relay(*mark, nodes, seccomp, clocks.clone(), localhost.as_ref())?;
-                let created = Arc::new(created);
-                relay = Some(created.clone());
-                created
-            }
-        };
+        let CreatedNetwork {
+            network,
+            relay,
+            mut disks,
+        } = self.create_network(plan, setting, clocks.clone(), localhost.as_ref())?;
 
         let addresses = addresses(&*network);
         prepare_files(plan, setting, &addresses)?;
