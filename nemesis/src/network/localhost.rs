@@ -140,12 +140,6 @@ impl Localhost {
         }
     }
 
-    /// Returns the node that `from` reaches at `port` on the loopback address `host`.
-    fn find(&self, from: Node, port: Port, host: Ipv4Addr) -> Option<Node> {
-        let owner = lock(&self.owners).find(from, port, host);
-        owner.or_else(|| self.find_ephemeral(port))
-    }
-
     /// Returns the node with an open socket to which the kernel has given `port`.
     fn find_ephemeral(&self, (protocol, number): Port) -> Option<Node> {
         let mut owner = None;

@@ -54,6 +54,9 @@ pub(super) trait SubstituteNamespace: Debug + Send + Sync {
 
     /// Returns the address to which the node asked to bind `socket`, if that is one of its own.
     fn requested_address(&self, socket: &Row) -> Option<SocketAddr>;
+
+    /// See [`Namespace::missing_ports`].
+    fn missing_ports(&self) -> Vec<u16>;
 }
 
 /// The rewriting of localhost addresses in a real namespace.
@@ -63,6 +66,9 @@ pub(super) trait Routing: Debug + Send + Sync {
 
     /// Returns the address to which the node asked to bind `socket`, if it got another one.
     fn requested_address(&self, socket: &Row) -> Option<SocketAddr>;
+
+    /// See [`Namespace::missing_ports`].
+    fn missing_ports(&self) -> Vec<u16>;
 }
 
 /// An anonymous network namespace. It exists as long as a handle, process or thread refers to it.
@@ -282,6 +288,18 @@ impl Namespace {
         addresses.sort();
         addresses.dedup();
         Ok(addresses)
+    }
+
+    /// Returns the TCP ports on which the node has looked for a peer on localhost, and that no node
+    /// has bound, in ascending order. There are none unless the nodes share localhost.
+    #[doc(hidden)]
+    pub fn missing_ports(&self) -> Vec<u16> {
+        let handle = self.handle();
+        match (handle.substitute, handle.routing) {
+            (Some(substitute), _) => substitute.missing_ports(),
+            (None, Some(routing)) => routing.missing_ports(),
+            (None, None) => Vec::new(),
+        }
     }
 
     /// Returns a name for the calling thread's view of the network, which its children inherit.

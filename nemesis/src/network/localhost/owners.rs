@@ -75,6 +75,20 @@ impl Owners {
         owners.first().copied().filter(|_| owners.len() == 1)
     }
 
+    /// Returns the TCP ports that `from` has dialed, and that no node has bound.
+    pub(super) fn missing_ports(&self, from: Node) -> Vec<u16> {
+        let mut missing = Vec::new();
+        for (&(protocol, number), uses) in &self.0 {
+            let is_in_vain = |&(dialer, host): &(Endpoint, Ipv4Addr)| {
+                dialer == from.into() && uses.owners(host).is_empty()
+            };
+            if protocol == Protocol::Tcp && uses.dials.iter().any(is_in_vain) {
+                missing.push(number);
+            }
+        }
+        missing
+    }
+
     /// Returns the conflict on `port`, if it has several owners and someone else has dialed it.
     pub(super) fn conflict(&self, port: Port) -> Option<PortConflict> {
         let uses = self.0.get(&port)?;
@@ -137,6 +151,19 @@ mod tests {
         assert_eq!(found, [Some(Node(1)), Some(Node(2)), None]);
         assert_eq!(owners.find(Node(1), (Protocol::Udp, 7000), LOCAL), None);
         assert_eq!(owners.conflict(PORT), None);
+    }
+
+    #[test]
+    fn dialed_port_is_missing_until_a_node_binds_it() {
+        let mut owners = Owners::default();
+        owners.note_dial(Node(1).into(), PORT, LOCAL);
+        // Resolvers connect UDP sockets to arbitrary ports, only to learn the source address.
+        owners.note_dial(Node(1).into(), (Protocol::Udp, 9), LOCAL);
+        assert_eq!(owners.missing_ports(Node(1)), [7000]);
+        assert!(owners.missing_ports(Node(2)).is_empty());
+
+        owners.claim(Node(2), PORT, Host::Any);
+        assert!(owners.missing_ports(Node(1)).is_empty());
     }
 
     #[test]

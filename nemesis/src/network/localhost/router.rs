@@ -132,4 +132,8 @@ impl Routing for Router {
     fn requested_address(&self, socket: &Row) -> Option<SocketAddr> {
         lock(&self.requested).get(&socket.inode).copied()
     }
+
+    fn missing_ports(&self) -> Vec<u16> {
+        self.translator.missing_ports()
+    }
 }

@@ -109,6 +109,11 @@ impl Translator {
         self.addresses[usize::from(node.0) - 1]
     }
 
+    /// Returns the TCP ports that the node has dialed on localhost, and that no node has bound.
+    pub(in crate::network) fn missing_ports(&self) -> Vec<u16> {
+        lock(&self.localhost.owners).missing_ports(self.node)
+    }
+
     fn node_at(&self, ip: IpAddr) -> Option<Node> {
         let mut nodes = (1..).map(Node).zip(self.addresses.iter());
         nodes.find_map(|(node, address)| (ip == *address).then_some(node))
@@ -191,16 +196,17 @@ impl Translator {
             return Route::AsWritten;
         };
 
-        let owner = if named.is_some() {
-            // This is a reused buffer only if another node has bound that very port. Usually it is
-            // a reply to a socket whose port the kernel has chosen.
-            lock(&self.localhost.owners).find(self.node, port, host)
-        } else {
-            if !self.is_visitor {
-                self.localhost.note_dial(self.node, port, host);
+        let mut owner = lock(&self.localhost.owners).find(self.node, port, host);
+        // A node's address with a port that no node has claimed is not a reused buffer. It is
+        // usually a reply to a socket whose port the kernel has chosen.
+        if named.is_none() {
+            let ephemeral = owner.is_none().then(|| self.localhost.find_ephemeral(port));
+            match ephemeral.flatten() {
+                Some(node) => owner = Some(node),
+                None if self.is_visitor => {}
+                None => self.localhost.note_dial(self.node, port, host),
             }
-            self.localhost.find(self.node, port, host)
-        };
+        }
 
         match owner {
             Some(owner) => {

@@ -99,6 +99,13 @@ impl SubstituteNamespace for Redirector {
         let address = SocketAddr::new(binding.requested.ip(), socket.local.port());
         (binding.node == self.node).then_some(address)
     }
+
+    fn missing_ports(&self) -> Vec<u16> {
+        let translator = self.translator.as_ref();
+        translator
+            .map(Translator::missing_ports)
+            .unwrap_or_default()
+    }
 }
 
 impl fmt::Debug for Redirector {
