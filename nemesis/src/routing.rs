@@ -34,7 +34,7 @@ impl InterceptingDisks {
 
     fn interceptor(&self, node: Node) -> Option<Box<dyn Interceptor>> {
         match self {
-            Self::Fuse(_) => None,
+            Self::Fuse(disks) => disks.interceptor(node),
             Self::Seccomp(disks) => disks.interceptor(node),
         }
     }

@@ -18,8 +18,8 @@ use std::{
 use ordeal_nemesis::{
     DiskFaultKind, Endpoint,
     clock::VdsoClocks,
-    disk::{Directories, FuseDisks, SeccompDisks},
-    internal::create_relay,
+    disk::{Directories, Disks, FuseDisks, SeccompDisks},
+    internal::{InterceptingDisks, Localhost, create_relay, route_localhost},
     network::{CLIENT_ADDRESS, Network},
     process::{Lifecycle, Processes, SpawnOptions},
     sandbox::Sandbox,
@@ -203,28 +203,38 @@ fn compare(sandbox: &Sandbox, runtime: &'static Runtime) {
         EXPECTED,
         "without instruments: {errors}"
     );
-    assert_eq!(
-        in_namespaces(sandbox, &switch, &program),
-        EXPECTED,
-        "in namespaces"
-    );
+    for is_routed in [false, true] {
+        let output = in_namespaces(sandbox, &switch, &program, is_routed);
+        assert_eq!(output, EXPECTED, "in namespaces; routed: {is_routed}");
+    }
     assert_eq!(behind_the_relay(&program), EXPECTED, "behind the relay");
 }
 
-/// Arms the switch, the simulated disk, the vDSO patch and their seccomp listener.
-fn in_namespaces(sandbox: &Sandbox, switch: &dyn Network, program: &Program) -> String {
+/// Arms the switch, the simulated disk, the vDSO patch and their seccomp listener. If `is_routed`
+/// is true, the routing of localhost shares that listener.
+fn in_namespaces(
+    sandbox: &Sandbox,
+    switch: &dyn Network,
+    program: &Program,
+    is_routed: bool,
+) -> String {
     let (data, clocks) = (tempfile::tempdir().unwrap(), clocks());
     let mut disks = FuseDisks::mount(sandbox, paths(&data), Directories::Journalled).unwrap();
     if let Some(clocks) = &clocks {
         disks = disks.with_clocks(clocks);
     }
-    let options = SpawnOptions {
-        clocks: clocks.clone(),
-        prepare: Some(Arc::new(move |node, command| {
-            disks.intercept_syncs(node, command, clocks.as_deref())
-        })),
-    };
-    program.run_as_node(switch, data.path(), &options)
+    let disks = Arc::new(disks);
+    let intercepting = InterceptingDisks::Fuse(Arc::clone(&disks));
+    let prepare = Some(if is_routed {
+        let localhost = Localhost::new(|conflict| panic!("{conflict}"));
+        route_localhost(&localhost, switch, Some(intercepting), clocks.clone())
+    } else {
+        intercepting.into_hook(clocks.clone())
+    });
+
+    let output = program.run_as_node(switch, data.path(), &SpawnOptions { prepare, clocks });
+    assert!(disks.honors_sync());
+    output
 }
 
 /// Arms the relay, the seccomp disk backend and the vDSO patch.
