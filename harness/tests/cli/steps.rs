@@ -229,8 +229,12 @@ fn write_step_sends_only_writes_that_change_the_data() {
         "wait 10ms",
         "resume the workload",
     ]);
-    for (workload, write) in [("register", "write"), ("queue", "enqueue")] {
-        let plan = plan.replace("'set'", &format!("'{workload}'"));
+    for (workload, write) in [
+        ("'register'", "write"),
+        ("'queue'", "enqueue"),
+        ("'mixed'\nmix.shares = { register = 1, set = 3 }", "write"),
+    ] {
+        let plan = plan.replace("'set'", workload);
         let results = Results::new();
         results.simulate_plan(Behavior::default(), &plan);
 

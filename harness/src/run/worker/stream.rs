@@ -10,7 +10,7 @@ use crate::run::aimed::{Order, OrderOutcome};
 use crate::target::ClientError;
 use ordeal_checker::history::{Outcome, Reason};
 use ordeal_workloads::workload::Generator;
-use ordeal_workloads::{Key, Kind, Request};
+use ordeal_workloads::{Key, Kind, Request, WorkloadName};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::time::Instant;
@@ -24,6 +24,8 @@ const UNSTEERED_PERIOD: u32 = 4;
 const PASSED_MAX: usize = 50;
 /// The most writes that a worker sends for one order, while they change nothing.
 const WRITES_MAX: usize = 10;
+/// The workloads whose objects a `read` step can read one at a time.
+const READABLE_WORKLOADS: [&str; 4] = ["register", "counter", "append", "txn"];
 
 /// The results of a worker that the final phase needs.
 pub(in crate::run) struct FinishedWorker {
@@ -138,7 +140,8 @@ impl Stream<'_> {
 
     /// Performs the operation of `order`, or else the worker's next own one.
     async fn perform(&mut self, order: Option<&Order>) -> Result<Attempt, ClientError> {
-        self.requests.focus(&self.control.traffic.workloads());
+        let workloads = self.workloads_for(order);
+        self.requests.focus(&workloads);
         let request = match order.map(|order| &order.read) {
             // An ordered read does not come from the generator, which thus learns nothing of it.
             Some(Some(read)) => return Ok(self.send(read, order).await?.0),
@@ -157,6 +160,19 @@ impl Stream<'_> {
             self.requests.next_request();
         }
         Ok(attempt)
+    }
+
+    /// Returns the workloads of a mix to which the next request is limited, or none for all.
+    fn workloads_for(&self, order: Option<&Order>) -> Vec<WorkloadName> {
+        let of_episode = self.control.traffic.workloads();
+        let is_write_step = order.is_some_and(|order| order.read.is_none() && !order.is_brief);
+        if !of_episode.is_empty() || !is_write_step {
+            return of_episode;
+        }
+
+        // A following `read` step could not see a write to a set or a queue.
+        let names = READABLE_WORKLOADS.iter();
+        names.filter_map(|name| name.parse().ok()).collect()
     }
 
     /// Calls `draw` until it returns a request that may go to a shard that steps wait for. The
