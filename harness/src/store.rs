@@ -11,6 +11,7 @@ mod log;
 mod node_logs;
 mod packing;
 mod processes;
+mod secrets;
 mod temporary;
 
 pub(crate) use alarm::Alarm;
@@ -23,6 +24,7 @@ pub(crate) use node_logs::{
     JOURNAL_FILE, LOG_TIMES_FILE, LogLine, LogMark, MessageRecord, NodeLogs,
 };
 pub(crate) use processes::{PROCESSES_FILE, ProcessIdentity, RunProcesses, lock_directory};
+pub(crate) use secrets::{SECRETS_VARIABLE, Secrets, remove_abandoned_secrets};
 pub(crate) use temporary::{TemporaryDirectory, abandoned};
 
 use crate::output::printable;
@@ -45,6 +47,12 @@ const FREE_BYTES_MIN: u64 = 1 << 20;
 
 /// The subdirectory of a node's directory for the node's reports about itself.
 pub(crate) const TRACE_DIR: &str = "trace";
+
+/// The file in a node's directory with the output of its `after_start` command.
+pub(crate) const AFTER_START_LOG: &str = "after_start.log";
+/// The file in a node's directory that says why that command has not succeeded since the node's
+/// last start. It is empty once it has.
+pub(crate) const AFTER_START_STATUS: &str = "after_start.status";
 
 /// The directory of one run.
 #[derive(Clone, Debug)]
@@ -84,6 +92,15 @@ impl StoreError {
 }
 
 impl RunDirectory {
+    /// Describes the `after_start` command of `node`, if it has one that has yet to succeed.
+    pub(crate) fn pending_after_start(&self, node: Node) -> Option<String> {
+        let status = fs::read(self.file(&format!("nodes/{node}/{AFTER_START_STATUS}"))).ok()?;
+        let status = String::from_utf8_lossy(&status);
+        (!status.is_empty()).then(|| {
+            format!("after_start of {node}: {status}; its output is in {node}/{AFTER_START_LOG}")
+        })
+    }
+
     /// Creates `<results>/runs/<UTC time>-<name>/`, locks it, and points `latest` at it.
     ///
     /// # Errors

@@ -232,6 +232,11 @@ fn set_up_unprivileged(
     adapter: &mut MachineAdapter<'_>,
     cleanup: impl FnOnce(),
 ) -> Result<(LocalSite, BackendChoices), Failure> {
+    let cleanup = || {
+        // A harness that was killed has not removed its secrets.
+        crate::store::remove_abandoned_secrets();
+        cleanup();
+    };
     let mark = enter_unprivileged(cleanup).map_err(Failure::harness)?;
     let disks = select_backends(adapter, |plan| {
         let needs = plan.possible_faults().needs();

@@ -15,6 +15,7 @@ const PREFIX: &str = "ordeal-check-";
 const KEEP_FILE: &str = "keep";
 
 /// A directory under the system's temporary directory, which is removed with its contents on drop.
+#[derive(Debug)]
 pub(crate) struct TemporaryDirectory {
     path: PathBuf,
     /// A lock that this process and its forks hold. An unlocked directory is abandoned.
@@ -74,6 +75,11 @@ impl Drop for TemporaryDirectory {
 
 /// Returns the current user's temporary directories that no process has locked.
 pub(crate) fn abandoned() -> Vec<PathBuf> {
+    abandoned_if(|_| true)
+}
+
+/// Returns those of the [`abandoned`] directories that are `wanted`.
+pub(super) fn abandoned_if(wanted: impl Fn(&Path) -> bool) -> Vec<PathBuf> {
     let entries = fs::read_dir(std::env::temp_dir()).into_iter().flatten();
     let entries = entries.flatten().filter(|entry| {
         let is_named = entry.file_name().to_string_lossy().starts_with(PREFIX);
@@ -83,7 +89,7 @@ pub(crate) fn abandoned() -> Vec<PathBuf> {
         is_named && entry.metadata().is_ok_and(is_own)
     });
     let mut paths: Vec<PathBuf> = entries.map(|entry| entry.path()).collect();
-    paths.retain(|path| lock_directory(path).is_ok_and(|held| held.is_some()));
+    paths.retain(|path| wanted(path) && lock_directory(path).is_ok_and(|held| held.is_some()));
     paths.sort();
     paths
 }

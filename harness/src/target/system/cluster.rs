@@ -58,17 +58,19 @@ impl NodePrograms for System {
         })?;
 
         // A run begins only once, so the cells that are set here are still empty.
-        let _ = self.site.set(Site::new(
-            &self.description,
-            [run_dir, &dir],
-            addresses,
-            members,
-        ));
+        let mut site = Site::new(&self.description, [run_dir, &dir], addresses, members);
+        site.create_secrets(&self.description).map_err(|error| {
+            ClientError::new(format!("cannot create the directory for secrets: {error}"))
+        })?;
+        let _ = self.site.set(site);
         let site = self.site();
         let homes = site.nodes().map(|node| (site.ip(node), site.home(node)));
         self.pool
             .log
             .set_paths(run_dir.join("clients.log"), homes.collect());
+        if let Some(secrets) = site.secrets() {
+            self.pool.log.set_secrets(secrets);
+        }
         let _ = self.pool.cluster.set(addresses.into());
 
         container::publish_hostnames(&self.values(Node(1))).map_err(|error| {
@@ -124,6 +126,7 @@ impl NodePrograms for System {
         };
 
         let launch = Launch::of_node(&values, start);
+        launch.announce()?;
         fs::write(site.home(node).join(LAUNCH_FILE), launch.to_json())
     }
 

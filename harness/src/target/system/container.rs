@@ -39,12 +39,14 @@ pub(super) fn of(values: &Placeholders<'_>, joins: bool) -> Option<Container> {
     let declared = declared.map(|(target, source)| (target.into(), values.fill(source).into()));
     let all = run_directories
         .into_iter()
+        .chain(site.secrets().map(PathBuf::from))
         .map(|path| (path.clone(), path))
         .chain(declared);
 
-    // A container may write only to the shared directory and to its node's own.
-    let is_writable =
-        |(_, source): &(PathBuf, PathBuf)| source.starts_with(&shared) || source.starts_with(&home);
+    // A container may write only to the shared directories and to its node's own.
+    let is_writable = |(_, source): &(PathBuf, PathBuf)| {
+        source.starts_with(&shared) || source.starts_with(&home) || site.secrets() == Some(source)
+    };
     let (writable, mounts): (BTreeMap<_, _>, _) = all.partition(is_writable);
 
     Some(Container {

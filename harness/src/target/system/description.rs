@@ -45,12 +45,13 @@ pub(super) use operations::Action;
 pub(crate) use operations::Logs;
 pub(super) use placeholder::{Placeholders, SHARED, Site};
 pub(super) use start::{main_command, prepare_commands};
-pub(super) use values::StopSignal;
+pub(super) use values::{LineOrWords, StopSignal};
 
 use super::SystemError;
 use crate::config::alias::{Alias, HiddenKeys, Spellings};
 use crate::config::guarantees::Guarantees;
 use crate::config::toml_file;
+use crate::store::SECRETS_VARIABLE;
 use crate::store::confined::UnsafePath;
 use crate::target::Times;
 use crate::target::build::{Checksums, Digest};
@@ -476,6 +477,16 @@ impl Description {
         self.has_images() || self.own_host.unwrap_or(!self.roles.is_empty())
     }
 
+    /// Returns true if a command may use the directory for secrets: if the description or one of
+    /// its scripts mentions that, or if a command can run files that ordeal does not read.
+    fn may_use_secrets(&self) -> bool {
+        let text = toml::to_string(self).unwrap_or_default();
+        text.contains("{secrets}")
+            || text.contains(SECRETS_VARIABLE)
+            || self.has_literal_commands()
+            || self.roles().iter().any(|role| role.after_start.is_some())
+    }
+
     /// Returns the kind of partitions under which the target guarantees service. Returns `None`
     /// unless every role declares, in `available`, how many nodes it needs.
     pub(crate) fn demand(&self) -> Option<Demand> {
@@ -494,6 +505,7 @@ impl Description {
         let commands = [&self.ready, &self.recover, &self.join, &self.upgrade];
         commands.iter().any(|command| command.is_some())
             || self.has_literal_commands()
+            || self.after_start.is_some()
             || self.has_own_hosts()
             || self.external.is_some()
             || self.groups.is_some()

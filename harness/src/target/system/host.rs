@@ -29,6 +29,8 @@ pub(super) struct Host {
     pub(super) visible: BTreeSet<PathBuf>,
     /// The data directories of the other nodes.
     pub(super) other_disks: Vec<PathBuf>,
+    /// Whether `/tmp` is left as it is, because the node gets an overlay of it.
+    pub(super) keeps_tmp: bool,
 }
 
 /// Returns the files and directories directly in the machine's temporary directories that `text`
@@ -72,7 +74,7 @@ impl Host {
         // Open all sources before mounting any, because the new `/tmp` may hide them.
         let mut mounts = Vec::new();
         for (directory, name) in PRIVATE {
-            if !Path::new(directory).is_dir() {
+            if !Path::new(directory).is_dir() || self.keeps_tmp && directory == "/tmp" {
                 continue;
             }
             let own = home.join(name);

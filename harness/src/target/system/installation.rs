@@ -95,10 +95,16 @@ fn missing_in_project(system: &System) -> Option<String> {
 /// Returns an error message if `program`, which the command `key` runs, is not installed.
 fn missing_executable(system: &System, key: &str, program: &str) -> Option<String> {
     // These paths are in the run directory, which does not exist yet.
-    let is_own_file = ["{dir}/", "{home}/", "{data}/", "{shared}/"]
+    let is_own_file = ["{dir}/", "{home}/", "{data}/", "{shared}/", "{secrets}/"]
         .iter()
         .any(|prefix| program.starts_with(prefix));
-    let program = system.expand_shared(program);
+    let mut program = system.expand_shared(program);
+    if let Some(project) = &system.description.project
+        && program.contains('/')
+        && !key.starts_with("client.")
+    {
+        program = project.join(program).display().to_string();
+    }
     let is_installed = is_own_file || find_executable(&program).is_some();
     (!is_installed).then(|| format!("{key}: {program} is not installed{}", install_hint(system)))
 }
@@ -174,8 +180,13 @@ pub(super) fn query_version(
     };
 
     let timeout = limit.map_or(VERSION_TIMEOUT, |limit| limit.min(VERSION_TIMEOUT));
-    let output =
-        run_with_timeout(program, args, timeout).map_err(|error| failed(&error.to_string()))?;
+    let output = run_with_timeout(
+        program,
+        args,
+        system.description.project.as_deref(),
+        timeout,
+    )
+    .map_err(|error| failed(&error.to_string()))?;
 
     let printed = [output.stdout, output.stderr].concat();
     let printed = String::from_utf8_lossy(&printed);
@@ -192,9 +203,17 @@ pub(super) fn query_version(
     Err(failed(&cause.unwrap_or_else(|| output.status.to_string())))
 }
 
-/// Runs a command and returns its output. Kills the command after `timeout`.
-fn run_with_timeout(program: &str, args: &[String], timeout: Duration) -> io::Result<Output> {
+/// Runs a command, optionally in `directory`, and returns its output. Kills it after `timeout`.
+fn run_with_timeout(
+    program: &str,
+    args: &[String],
+    directory: Option<&Path>,
+    timeout: Duration,
+) -> io::Result<Output> {
     let mut command = Command::new(program);
+    if let Some(directory) = directory {
+        command.current_dir(directory);
+    }
     command.args(args).env("PATH", search_path());
     command.stdin(Stdio::null());
     let child = command
@@ -230,7 +249,7 @@ mod tests {
             assert!(count.count() >= 1, "{directory} is not in {path:?}");
         }
         let args = ["-c", "echo $PATH"].map(str::to_owned);
-        let printed = run_with_timeout("sh", &args, VERSION_TIMEOUT)
+        let printed = run_with_timeout("sh", &args, None, VERSION_TIMEOUT)
             .unwrap()
             .stdout;
         assert_eq!(printed.trim_ascii_end(), path.as_encoded_bytes());

@@ -5,26 +5,31 @@
 //!                                                                    └▶ supervise its processes
 //! ```
 //!
-//! This process, the launcher, stays as a supervisor if the node has sidecars (further processes),
-//! needs custom stop handling or runs in a container. It then forwards a stop signal to the main
-//! process, and stops all other processes once one has exited.
+//! This process, the launcher, stays as a supervisor if the node has sidecars (further processes)
+//! or an `after_start` command, needs custom stop handling or runs in a container. It then forwards
+//! a stop signal to the main process, and stops all other processes once one has exited.
 //!
 //! The launcher also runs tasks: single commands in a node's environment, such as admin commands.
 
+mod after_start;
 mod children;
+mod project;
 mod supervisor;
 
 use super::container::{self, FINISHED};
-use super::description::{Placeholders, StopSignal, main_command, prepare_commands};
+use super::description::{LineOrWords, Placeholders, StopSignal, main_command, prepare_commands};
 use super::executable::search_path;
 use super::host::{self, Host};
 use super::reporting::{ASSERTIONS_DIR, Reporting};
+use crate::store::SECRETS_VARIABLE;
 use crate::target::EVENTS_VARIABLE;
 use crate::target::image::{Container, Entered, Process, VOIDSTAR, link_voidstar};
 use crate::target::parts::Start;
+use after_start::{AfterStart, Attempts};
 use children::supervised_signals;
 use nix::sys::signal::Signal;
 use ordeal_nemesis::internal::spawn_unblocked;
+use project::Project;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -46,6 +51,8 @@ pub(super) struct Launch {
     home: PathBuf,
     /// The working directory, if it is not `home`.
     workdir: Option<PathBuf>,
+    /// The project of a node with a literal command.
+    project: Option<Project>,
     env: BTreeMap<String, String>,
     /// The node's own host name and temporary directories, if it has them.
     host: Option<Host>,
@@ -61,6 +68,7 @@ pub(super) struct Launch {
     config: BTreeMap<PathBuf, String>,
     /// The name and command line of each process. The main process is first.
     programs: Vec<(String, Vec<String>)>,
+    after_start: Option<AfterStart>,
     stop_signal: StopSignal,
     stop_codes: Vec<i32>,
     has_test_commands: bool,
@@ -105,6 +113,7 @@ impl Launch {
             prepare: prepare_commands(values, start),
             is_returning: start.is_returning,
             config: role.config.iter().map(file).collect(),
+            after_start: after_start_of(values),
             stop_signal: role.stop_signal,
             stop_codes: role.stop_codes.clone(),
             kind: if role.one_shot {
@@ -125,15 +134,13 @@ impl Launch {
     ) -> Self {
         let role = values.site.role(values.node);
         let is_on_host = role.image.is_none();
-        let env = role
-            .env
-            .iter()
-            .map(|(name, text)| (name.clone(), values.fill(text)));
+        let workdir = role.workdir.as_ref().filter(|_| is_on_host);
         Launch {
             data: values.data(),
             home: values.home(),
-            workdir: values.description.project.clone(),
-            env: env.collect(),
+            workdir: workdir.map(|path| values.home().join(values.fill(path))),
+            project: Project::of(values),
+            env: variables_of(values),
             host: (is_on_host && values.description.has_own_hosts()).then(|| host_of(values)),
             user: if is_on_host { role.user.clone() } else { None },
             container: container::of(values, joins_container),
@@ -141,6 +148,16 @@ impl Launch {
             has_test_commands: values.description.test_commands,
             ..Launch::default()
         }
+    }
+
+    /// Does the harness's part before these instructions start a node.
+    ///
+    /// # Errors
+    /// If the node cannot use its disk, or its directory cannot be written.
+    pub(super) fn announce(&self) -> io::Result<()> {
+        self.project.iter().try_for_each(Project::check)?;
+        let mut after_start = self.after_start.iter();
+        after_start.try_for_each(|command| command.announce(&self.home))
     }
 
     pub(super) fn to_json(&self) -> String {
@@ -159,6 +176,9 @@ impl Launch {
                 .env("PATH", search_path())
                 .current_dir(self.workdir.as_ref().unwrap_or(&self.home)),
         };
+        if let Some(workdir) = &self.workdir {
+            command.env("PWD", workdir);
+        }
         if self.host.is_some() {
             // With an inherited `TMPDIR`, the nodes would share it instead of using their own
             // `/tmp`.
@@ -266,11 +286,21 @@ impl Launch {
         if let Some(host) = &self.host {
             host.enter(&self.home).map_err(failed("own_host"))?;
         }
+        if let Some(project) = &self.project {
+            let entered = project.enter(self.kind == Kind::Task);
+            self.workdir = Some(entered.map_err(failed("commands"))?);
+        }
         if let Some(user) = &self.user {
             host::become_user(user).map_err(failed("user"))?;
         }
 
         let marker = self.begin_preparation()?;
+        self.create_workdir().map_err(failed("workdir"))?;
+        let attempts = self
+            .after_start
+            .as_ref()
+            .map(|_| Attempts::open(&self.home));
+        let attempts = attempts.transpose()?;
 
         if let Some(container) = &self.container {
             let entered = container.enter(supervised_signals());
@@ -298,7 +328,7 @@ impl Launch {
 
         let has_default_stop = self.stop_signal == StopSignal::Term && self.stop_codes.is_empty();
         // The first process of a container would ignore every signal that it does not handle.
-        let needs_supervisor = !has_default_stop || self.inside.is_some();
+        let needs_supervisor = !has_default_stop || self.inside.is_some() || attempts.is_some();
         match (self.programs.as_slice(), self.kind) {
             ([(_, args), ..], Kind::OneShot) => self.run_once(args),
             ([(_, args)], kind) if kind == Kind::Task || !needs_supervisor => {
@@ -306,8 +336,30 @@ impl Launch {
                 // `exec` replaces this process, and returns only if that fails.
                 Err(spawn_error(args, &self.command(args).exec()))
             }
-            _ => supervisor::supervise(&self),
+            _ => supervisor::supervise(&self, attempts),
         }
+    }
+
+    /// Creates the working directory if it is missing and inside the node's directory.
+    fn create_workdir(&mut self) -> io::Result<()> {
+        let Some(workdir) = self.workdir.as_ref().filter(|path| !path.is_dir()) else {
+            return Ok(());
+        };
+        if !workdir.starts_with(&self.home) {
+            let message = format!("{} is not a directory; create it first", workdir.display());
+            return Err(io::Error::other(message));
+        }
+        if self.kind == Kind::Task {
+            // A new entry on a wiped disk would pass for data, and `prepare` would not run.
+            self.workdir = None;
+            return Ok(());
+        }
+
+        fs::create_dir_all(workdir)?;
+        // A node expects its working directory to survive a power loss.
+        let parents = workdir.ancestors().skip(1);
+        let mut parents = parents.take_while(|parent| parent.starts_with(&self.data));
+        parents.try_for_each(|parent| File::open(parent)?.sync_all())
     }
 
     /// Applies the settings of `image`, whose container this process has entered.
@@ -340,6 +392,35 @@ impl Launch {
     }
 }
 
+/// Returns the environment variables that a node's processes get.
+fn variables_of(values: &Placeholders<'_>) -> BTreeMap<String, String> {
+    let mut variables = BTreeMap::new();
+    if let Some(secrets) = values.site.secrets() {
+        variables.insert(SECRETS_VARIABLE.to_owned(), secrets.display().to_string());
+    }
+    if values.description.has_literal_commands() {
+        // Python would cache its bytecode on the disk, where faults would damage it as data.
+        variables.insert("PYTHONDONTWRITEBYTECODE".to_owned(), "1".to_owned());
+    }
+
+    let declared = values.site.role(values.node).env.iter();
+    variables.extend(declared.map(|(name, text)| (name.clone(), values.fill(text))));
+    variables
+}
+
+fn after_start_of(values: &Placeholders<'_>) -> Option<AfterStart> {
+    let (args, text) = match values.site.role(values.node).after_start.as_ref()? {
+        LineOrWords::Line(line) => (values.shell_command(line), line.clone()),
+        LineOrWords::Words(words) => (values.fill_all(words), words.join(" ")),
+    };
+    let timeout = values.description.command_timeout();
+    Some(AfterStart {
+        args,
+        text,
+        timeout,
+    })
+}
+
 /// Returns the host name and the private directories of a node.
 ///
 /// The node's own `/tmp` hides the machine's, except for the entries that the run mentions. All
@@ -369,6 +450,7 @@ fn host_of(values: &Placeholders<'_>) -> Host {
             .iter()
             .flat_map(|text| host::mentioned_in(text))
             .collect(),
+        keeps_tmp: description.has_literal_commands(),
         other_disks: others.map(|node| site.home(node).join("data")).collect(),
     }
 }

@@ -47,7 +47,7 @@ impl ProtocolViolation {
         let Some(message) = self.0.get() else {
             return Ok(());
         };
-        let hint = log.0.get().map_or_else(String::new, |(path, _)| {
+        let hint = log.paths.get().map_or_else(String::new, |(path, _)| {
             format!("; the client's stderr is in {}", path.display())
         });
         Err(ClientError::new(format!("{message}{hint}")))
@@ -57,7 +57,11 @@ impl ProtocolViolation {
 /// The file for the stderr of client programs, and the nodes' directories, which receive their SDK
 /// assertions. Both are set when the run begins.
 #[derive(Clone, Debug, Default)]
-pub(super) struct ClientOutput(Arc<OnceLock<(PathBuf, Homes)>>);
+pub(super) struct ClientOutput {
+    paths: Arc<OnceLock<(PathBuf, Homes)>>,
+    /// The directory for secrets, if the run has one.
+    secrets: Arc<OnceLock<PathBuf>>,
+}
 
 /// The address and the directory of each node.
 type Homes = Vec<(Ipv4Addr, PathBuf)>;
@@ -66,19 +70,28 @@ impl ClientOutput {
     /// Sets the file for the stderr of all programs, and the directories for assertions.
     pub(super) fn set_paths(&self, stderr: PathBuf, homes: Homes) {
         // A run begins only once.
-        let _ = self.0.set((stderr, homes));
+        let _ = self.paths.set((stderr, homes));
+    }
+
+    /// Sets the directory for secrets, which programs find in their environment.
+    pub(super) fn set_secrets(&self, directory: &std::path::Path) {
+        let _ = self.secrets.set(directory.to_owned());
     }
 
     /// Opens the file for stderr, in order to append to it.
     fn open(&self) -> Option<File> {
-        let (path, _) = self.0.get()?;
+        let (path, _) = self.paths.get()?;
         OpenOptions::new().append(true).create(true).open(path).ok()
     }
 
     /// Directs the SDK assertions of `command` to the directory of `node`. If no node has that
     /// address, as with a relay, they go to that of n1.
     fn connect(&self, command: &mut Command, node: SocketAddr) -> io::Result<()> {
-        let homes = self.0.get().map_or(&[][..], |(_, homes)| homes);
+        if let Some(secrets) = self.secrets.get() {
+            command.env(crate::store::SECRETS_VARIABLE, secrets);
+        }
+
+        let homes = self.paths.get().map_or(&[][..], |(_, homes)| homes);
         let own = homes.iter().find(|(ip, _)| node.ip() == *ip);
         let Some((_, home)) = own.or(homes.first()) else {
             return Ok(());

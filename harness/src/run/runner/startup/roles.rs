@@ -81,7 +81,28 @@ impl<'r> RoleStarter<'r> {
             self.complete_one_role().await?;
             self.start_unblocked_roles()?;
         }
-        self.bootstrap(Node(1), Task::BootstrapCluster).await
+        self.bootstrap(Node(1), Task::BootstrapCluster).await?;
+        self.await_after_start().await
+    }
+
+    /// Waits until the `after_start` command of every node has succeeded.
+    async fn await_after_start(&self) -> Result<(), RunError> {
+        // The commands may depend on the client's `setup` request, which is sent later.
+        let system = self.run.plan.cluster.system.as_ref();
+        if system.is_none_or(|system| system.client.has_setup) {
+            return Ok(());
+        }
+
+        while self.timer.pending_after_start().is_some() {
+            check_startup(self.run)?;
+            if self.timer.is_overdue() {
+                return Err(self
+                    .timer
+                    .not_set_up("a command did not succeed".to_owned()));
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+        Ok(())
     }
 
     /// Starts the waiting roles whose predecessors are complete.

@@ -4,6 +4,7 @@ use crate::plan::Pace;
 use crate::run::error::RunError;
 use crate::run::runner::context::RunContext;
 use ordeal_checker::history::Time;
+use ordeal_nemesis::Node;
 use ordeal_nemesis::internal::Deadline;
 use std::time::Duration;
 
@@ -36,7 +37,7 @@ impl<'r> StartupTimer<'r> {
     pub(super) fn not_set_up(&self, last: String) -> RunError {
         RunError::NotSetUp {
             within: self.waited(),
-            last,
+            last: self.with_after_start(last),
             logs: self.log_directory(),
         }
     }
@@ -45,8 +46,23 @@ impl<'r> StartupTimer<'r> {
     pub(super) fn never_served(&self, last: String) -> RunError {
         RunError::NeverServed {
             within: self.waited(),
-            last,
+            last: self.with_after_start(last),
             logs: self.log_directory(),
+        }
+    }
+
+    /// Describes the first `after_start` command that has yet to succeed.
+    pub(super) fn pending_after_start(&self) -> Option<String> {
+        let directory = &self.run.setting.directory;
+        Node::first(self.run.plan.cluster.nodes)
+            .find_map(|node| directory.pending_after_start(node))
+    }
+
+    /// Adds a failing `after_start` command to the failure `last`, which it may well explain.
+    fn with_after_start(&self, last: String) -> String {
+        match self.pending_after_start() {
+            Some(pending) => format!("{last}; {pending}"),
+            None => last,
         }
     }
 

@@ -132,7 +132,9 @@ pub(super) fn resolve_programs(
 fn check_bare_file_names(description: &Description, directory: &Path) -> Result<(), SystemError> {
     for Template { key, text: arg } in templates::arguments(description) {
         let is_bare = arg.contains('.') && !arg.contains(['/', '{']);
-        if is_bare && directory.join(&arg).is_file() {
+        // The commands of a node with a literal command do run in the project's directory.
+        let is_in_project = description.has_literal_commands() && !key.starts_with("client.");
+        if is_bare && !is_in_project && directory.join(&arg).is_file() {
             bail!("{key}: {arg} is a file in the target directory; write {{dir}}/{arg}");
         }
     }

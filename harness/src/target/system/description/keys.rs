@@ -14,7 +14,7 @@ use super::groups::Groups;
 use super::operations::{Admin, CustomFault, Logs};
 use super::option::TargetOption;
 use super::timeouts::{Timeouts, Timing};
-use super::values::{self, Available, Commands, NodeList, Sidecar, StopSignal};
+use super::values::{self, Available, Commands, LineOrWords, NodeList, Sidecar, StopSignal};
 use super::values::{is_default, is_one, is_true, one, yes};
 use crate::config::alias::Spellings;
 use crate::config::capacity::Capacity;
@@ -84,6 +84,8 @@ declare_role! {
         pub(crate) stop_codes: Vec<i32>,
         /// A command that succeeds once the node is ready.
         pub(crate) ready: Option<Vec<String>>,
+        /// A command that is repeated after every start of a node until it succeeds.
+        pub(crate) after_start: Option<LineOrWords>,
         #[serde(skip_serializing_if = "is_default")]
         pub(crate) bootstrap: Commands,
         /// Arguments for the node that creates the group.
@@ -204,6 +206,7 @@ declare_description! {
         first_prepare,
         available,
         ready,
+        after_start,
         founder_flags,
         first_flags,
         joiner_flags,

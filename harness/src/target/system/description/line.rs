@@ -13,6 +13,9 @@ const COMPOUND_WORDS: [&str; 10] = [
     "{", "}", "!", "if", "fi", "for", "while", "until", "done", "esac",
 ];
 
+/// The programs that may precede the server in a pipeline. Any other is probably the server itself.
+const INPUT_PROGRAMS: [&str; 6] = ["echo", "printf", "yes", "cat", "tail", "sleep"];
+
 /// How the shell treats a character.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Quoting {
@@ -228,7 +231,10 @@ impl<'a> ServerLine<'a> {
             );
         }
         let preceding = setup.last().map_or(";", |command| &command.operator);
-        if ["|", "|&"].contains(&preceding) {
+        let previous_program = setup.last().and_then(|command| command.words.first());
+        let feeds_server =
+            previous_program.is_some_and(|word| INPUT_PROGRAMS.contains(&text(word)));
+        if ["|", "|&"].contains(&preceding) && !feeds_server {
             return Err(
                 "a pipe would hide the server's exit status; remove it, because ordeal \
                         records each node's output",
@@ -238,7 +244,7 @@ impl<'a> ServerLine<'a> {
             return Err("it names no program");
         };
         // ordeal runs every node in the background, so a trailing `&` changes nothing.
-        let is_simple = ["&&", ";", "\n"].contains(&preceding)
+        let is_simple = ["&&", ";", "\n", "|"].contains(&preceding)
             && ["", "&", ";", "\n"].contains(&server.operator.as_str())
             && !COMPOUND_WORDS.contains(&text(program))
             && !words.iter().any(|word| text(word).starts_with("<<"));
@@ -326,6 +332,7 @@ mod tests {
     fn server_replaces_the_shell() {
         for (line, expected) in [
             ("./kv --id 1", "exec ./kv --id 1"),
+            ("echo 1 | ./kv", "echo 1 | exec ./kv"),
             ("A=1 B='x y' ./kv &", "A=1 B='x y' exec ./kv"),
             ("cd a&&./kv >log 2>&1 & ", "cd a&&exec ./kv >log 2>&1"),
             (

@@ -9,12 +9,15 @@ use super::external::{ExternalNode, key_prefix};
 use super::keys::{Description, Role};
 use super::line;
 use super::values::NodeList;
+use crate::store::Secrets;
 use crate::target::NodeSpec;
 use ordeal_nemesis::Node;
 use ordeal_nemesis::internal::Topology;
 use std::collections::{BTreeMap, BTreeSet};
+use std::io;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 /// The subdirectory of a run directory that all nodes share.
 pub(in crate::target::system) const SHARED: &str = "shared";
@@ -29,9 +32,11 @@ pub(super) const LIST_PLACEHOLDERS: [&str; 6] = ["id", "ip", "port", "node", "da
 /// for earlier releases may have an option or a list of the same name, which takes precedence.
 pub(super) const NODE_PLACEHOLDERS: [&str; 3] = ["host", "role", "index"];
 /// Further placeholders for all templates except those of lists. They are not reserved either.
-const CLUSTER_PLACEHOLDERS: [&str; 4] = [
+const CLUSTER_PLACEHOLDERS: [&str; 5] = [
     // The directory that all nodes share.
     "shared",
+    // The directory that all nodes share, and that no run directory keeps.
+    "secrets",
     // The run's key prefix in an external cluster, and otherwise empty.
     "prefix",
     // The address and the host name of the first node in the node's group.
@@ -79,6 +84,7 @@ pub(in crate::target::system) struct Site {
     external: Vec<ExternalNode>,
     /// The client port of each node, if the description lists them.
     ports: Vec<u16>,
+    secrets: Option<Arc<Secrets>>,
 }
 
 impl Site {
@@ -98,7 +104,21 @@ impl Site {
             external: (description.external.as_ref())
                 .map_or(Vec::new(), |external| external.nodes.clone()),
             ports: description.ports.clone(),
+            secrets: None,
         }
+    }
+
+    /// Creates the directory for secrets, if `description` may use it.
+    pub(crate) fn create_secrets(&mut self, description: &Description) -> io::Result<()> {
+        if description.may_use_secrets() {
+            self.secrets = Some(Arc::new(Secrets::create(&self.run_dir)?));
+        }
+        Ok(())
+    }
+
+    /// Returns the directory for secrets, once it is created.
+    pub(crate) fn secrets(&self) -> Option<&Path> {
+        self.secrets.as_deref().map(Secrets::path)
     }
 
     /// Returns a site for checks that depend only on the relative layout of the directories.
@@ -191,11 +211,20 @@ impl<'a> Placeholders<'a> {
     pub(crate) fn data(&self) -> PathBuf {
         let own_spec = self.spec.filter(|spec| spec.id == self.node.0);
         let chosen = own_spec.map(|spec| spec.data_dir.to_owned());
-        chosen.unwrap_or_else(|| self.site.home(self.node).join("data"))
+        let disk = chosen.unwrap_or_else(|| self.site.home(self.node).join("data"));
+        if self.description.has_literal_commands() {
+            // The disk also has the node's changes to its project, and this must start empty.
+            disk.join("data")
+        } else {
+            disk
+        }
     }
 
-    /// Returns the parent of the node's data directory.
+    /// Returns the parent of the node's disk.
     pub(crate) fn home(&self) -> PathBuf {
+        if self.description.has_literal_commands() {
+            return self.site.home(self.node);
+        }
         let data = self.data();
         data.parent().unwrap_or(&data).to_owned()
     }
@@ -206,7 +235,7 @@ impl<'a> Placeholders<'a> {
     }
 
     /// Returns the command that runs the shell line `text`, with its placeholders expanded.
-    pub(super) fn shell_command(&self, text: &str) -> Vec<String> {
+    pub(crate) fn shell_command(&self, text: &str) -> Vec<String> {
         let names = common_names(self.description);
         let words = |name: &str| match self.description.lists.get(name) {
             Some(list) if list.is_split() => Some(self.entries(list)),
@@ -214,10 +243,13 @@ impl<'a> Placeholders<'a> {
             _ => names.contains(name).then(|| vec![self.value(name)]),
         };
 
-        // People write such lines for bash, with `source` or `&>`. `+B` keeps braces literal.
-        let shell: &[&str] = match find_executable("bash") {
-            Some(_) => &["bash", "--norc", "+B", "-c"],
-            None => &["sh", "-c"],
+        // People write such lines for bash, with `source` or `&>`. `+B` keeps braces literal, and
+        // `lastpipe` lets the last command of a pipeline replace the shell.
+        let is_on_host = self.site.role(self.node).image.is_none();
+        let shell: &[&str] = if is_on_host && find_executable("bash").is_some() {
+            &["bash", "--norc", "+B", "-O", "lastpipe", "-c"]
+        } else {
+            &["sh", "-c"]
         };
         let shell = shell.iter().map(|word| (*word).to_owned());
         shell.chain([line::fill(text, words)]).collect()
@@ -318,6 +350,7 @@ impl<'a> Placeholders<'a> {
             "home" => path(&self.home()),
             "dir" => path(&site.dir),
             "shared" => path(&site.run_dir.join(SHARED)),
+            "secrets" => path(site.secrets().unwrap_or(&site.run_dir.join(name))),
             "cluster" => match self.spec {
                 Some(spec) => spec.cluster.to_owned(),
                 None => site

@@ -2,7 +2,7 @@
 //! its templates, which are the values that may contain placeholders such as `{ip}`.
 
 use super::keys::Role;
-use super::values::{Available, KeyedArgs, Rule};
+use super::values::{Available, KeyedArgs, LineOrWords, Rule};
 use ordeal_nemesis::internal::Availability;
 
 /// The number of nodes of a role without a `count`.
@@ -14,7 +14,7 @@ pub(super) struct RoleTemplates<'a> {
     pub(super) commands: Vec<KeyedArgs<'a>>,
     /// The arguments that are added to a command.
     pub(super) flags: Vec<KeyedArgs<'a>>,
-    /// The settings of the role's container.
+    /// The settings of the role's container, or else its working directory.
     pub(super) container: Vec<KeyedArgs<'a>>,
 }
 
@@ -67,12 +67,13 @@ impl Role {
         #[rustfmt::skip]
         let Role {
             command, prepare, first_prepare, bootstrap, ready, recover, join, upgrade, sidecars,
-            founder_flags, first_flags, joiner_flags, entrypoint, hostnames, mounts,
+            founder_flags, first_flags, joiner_flags, entrypoint, hostnames, mounts, after_start,
+            image, workdir,
             // The description lists these tables entry by entry.
             env: _, config: _,
             // These keys have no placeholders.
             count: _, port: _, ports: _, serves_clients: _, after: _, available: _, group: _,
-            reports_leader: _, has_status: _, protocol_events: _, image: _, workdir: _, volumes: _,
+            reports_leader: _, has_status: _, protocol_events: _, volumes: _,
             volumes_from: _, scratch: _, one_shot: _, user: _, stop_signal: _, stop_codes: _,
             start_in_order: _, can_downgrade: _, files: _, unsupported_faults: _,
             // These fields are not keys.
@@ -102,6 +103,10 @@ impl Role {
         ] {
             commands.extend(optional.as_ref().map(|args| keyed(key, args)));
         }
+        // A shell line is not a template as it stands, so the description lists it separately.
+        if let Some(LineOrWords::Words(args)) = after_start {
+            commands.push(keyed("after_start", args));
+        }
         for (name, sidecar) in sidecars {
             let key = format!("{sidecars_key}.{name}.command");
             commands.push(keyed(&key, &sidecar.command));
@@ -117,6 +122,9 @@ impl Role {
             keyed("entrypoint", entrypoint.as_deref().unwrap_or_default()),
             keyed("hostnames", hostnames),
         ];
+        if image.is_none() {
+            container.push(keyed("workdir", workdir.as_slice()));
+        }
         for source in mounts.values() {
             container.push(keyed("mounts", std::slice::from_ref(source)));
         }

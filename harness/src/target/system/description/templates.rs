@@ -4,7 +4,7 @@
 //! the keys in its messages.
 
 use super::keys::{Description, Role};
-use super::values::KeyedArgs;
+use super::values::{KeyedArgs, LineOrWords};
 use super::{SIDECARS, line, placeholder};
 use std::collections::BTreeMap;
 
@@ -91,12 +91,19 @@ pub(super) fn arguments(description: &Description) -> Vec<Template> {
 /// Returns the shell lines as templates.
 pub(super) fn lines(description: &Description) -> Vec<Template> {
     let names = placeholder::common_names(description);
-    let lines = description.commands.iter().flatten();
-    let templates = lines.map(|text| Template {
-        key: "commands".to_owned(),
+    let template = |key: String, text: &str| Template {
+        key,
         text: line::to_template(text, |name| names.contains(name)),
-    });
-    templates.collect()
+    };
+
+    let lines = description.commands.iter().flatten();
+    let mut templates = Vec::from_iter(lines.map(|text| template("commands".to_owned(), text)));
+    for role in description.roles() {
+        if let Some(LineOrWords::Line(text)) = &role.after_start {
+            templates.push(template(format!("{}after_start", role.prefix), text));
+        }
+    }
+    templates
 }
 
 /// Returns the templates of the paths and the contents of configuration files.

@@ -211,7 +211,8 @@ pub(super) fn check_config_paths(
             let home = site.home(node);
             let shared = site.run_dir.join(SHARED);
             let path = home.join(values.fill(text));
-            let roots = [&home, &shared, &site.dir];
+            let secrets = values.value("secrets").into();
+            let roots = [&home, &shared, &secrets, &site.dir];
             if !roots.iter().any(|root| path.starts_with(root)) || has_parent_component(&path) {
                 bail!(
                     "{}config.{text}: the path is outside the run directory; start it with \

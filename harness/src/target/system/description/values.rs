@@ -26,6 +26,14 @@ pub(super) fn nested<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<Vec<Strin
     Vec::deserialize(from).map_err(|_| Error::custom(message))
 }
 
+/// A command that may be written in either of two ways.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(untagged, expecting = "expected a shell line, or a list of words")]
+pub(crate) enum LineOrWords {
+    Line(String),
+    Words(Vec<String>),
+}
+
 /// A list of arguments in a description, with the key that error messages name.
 pub(in crate::target::system) struct KeyedArgs<'a> {
     pub(crate) key: String,

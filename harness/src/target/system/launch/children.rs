@@ -1,10 +1,14 @@
 //! Starts, signals and reaps the processes that a launcher supervises.
 
 use super::super::description::StopSignal;
+use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::signal::{SigSet, Signal, kill};
+use nix::sys::signalfd::SignalFd;
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
 use nix::unistd::Pid;
 use std::io;
+use std::os::fd::AsFd;
+use std::time::Duration;
 
 /// Returns the exit code that a shell would report for `status`.
 pub(super) fn exit_code(status: WaitStatus) -> u8 {
@@ -30,6 +34,26 @@ impl From<StopSignal> for Signal {
 /// Returns the signals that a supervising launcher waits for.
 pub(super) fn supervised_signals() -> SigSet {
     SigSet::from_iter([Signal::SIGTERM, Signal::SIGINT, Signal::SIGCHLD])
+}
+
+/// Returns the next of `signals`, or `None` if none arrives within `timeout`.
+pub(super) fn next_signal(
+    signals: &SignalFd,
+    timeout: Option<Duration>,
+) -> io::Result<Option<Signal>> {
+    // Rounding down would wake the caller just before it has something to do.
+    let timeout = timeout.map_or(PollTimeout::NONE, |timeout| {
+        PollTimeout::try_from(timeout + Duration::from_millis(1)).unwrap_or(PollTimeout::MAX)
+    });
+    match poll(
+        &mut [PollFd::new(signals.as_fd(), PollFlags::POLLIN)],
+        timeout,
+    ) {
+        Ok(_) | Err(nix::Error::EINTR) => {}
+        Err(error) => return Err(error.into()),
+    }
+    let received = signals.read_signal()?;
+    Ok(received.and_then(|info| Signal::try_from(info.ssi_signo.cast_signed()).ok()))
 }
 
 /// Reaps one child that has exited, if there is any, without blocking.

@@ -1,9 +1,11 @@
 //! Supervises the main process of a node and its sidecars, so that they stop together.
 
 use super::super::description::StopSignal;
-use super::children::{exit_code, reap_child, signal_all, supervised_signals};
+use super::after_start::Attempts;
+use super::children::{exit_code, next_signal, reap_child, signal_all, supervised_signals};
 use super::{Launch, spawn_error};
 use nix::sys::signal::Signal;
+use nix::sys::signalfd::{SfdFlags, SignalFd};
 use nix::sys::wait::WaitStatus;
 use nix::unistd::Pid;
 use ordeal_nemesis::internal::spawn_unblocked;
@@ -11,12 +13,15 @@ use ordeal_nemesis::process::internal::Ending;
 use std::io;
 use std::process::ExitCode;
 
-/// Runs all processes until one exits or a stop signal arrives, and then stops the rest.
-pub(super) fn supervise(launch: &Launch) -> io::Result<ExitCode> {
+/// Runs all processes until one exits or a stop signal arrives, and then stops the rest. Makes
+/// the `attempts` of the node's `after_start` command meanwhile.
+pub(super) fn supervise(launch: &Launch, attempts: Option<Attempts>) -> io::Result<ExitCode> {
     // Block the signals before starting any process, so that none is missed.
     let signals = supervised_signals();
     let stop_signal = main_stop_signal(launch)?;
     signals.thread_block()?;
+    let signals = SignalFd::with_flags(&signals, SfdFlags::SFD_CLOEXEC | SfdFlags::SFD_NONBLOCK)?;
+    let mut after_start = launch.after_start.as_ref().zip(attempts);
 
     let mut running: Vec<(Pid, &str)> = Vec::new();
     for (name, args) in &launch.programs {
@@ -34,14 +39,20 @@ pub(super) fn supervise(launch: &Launch) -> io::Result<ExitCode> {
     let mut crash_code = None;
     let mut is_stopping = false;
     loop {
-        let signal = signals.wait()?;
-        if signal != Signal::SIGCHLD && !is_stopping {
+        let timeout = after_start
+            .as_ref()
+            .and_then(|(_, attempts)| attempts.time_left());
+        let signal = next_signal(&signals, timeout)?;
+        if signal.is_some_and(|signal| signal != Signal::SIGCHLD) && !is_stopping {
             is_stopping = true;
             // The main process may need its sidecars in order to shut down.
             signal_all(&running[..1], stop_signal);
         }
 
         while let Some((pid, status)) = reap_child()? {
+            if let Some((command, attempts)) = &mut after_start {
+                attempts.observe(command, status);
+            }
             // As the first process of a container, the launcher also reaps orphans.
             let Some(index) = running.iter().position(|(running, _)| *running == pid) else {
                 continue;
@@ -59,6 +70,17 @@ pub(super) fn supervise(launch: &Launch) -> io::Result<ExitCode> {
                 report_unexpected_exit(launch, name, status);
                 crash_code = crash_code.or(Some(exit_code(status)));
             }
+        }
+
+        match &mut after_start {
+            Some((_, attempts)) if is_stopping => attempts.cancel(),
+            Some((command, attempts)) => attempts.advance(command, || {
+                let mut process = launch.command(&command.args);
+                // Only the node itself may report protocol events.
+                process.env_remove(crate::target::EVENTS_VARIABLE);
+                process
+            }),
+            None => {}
         }
 
         if running.is_empty() {

@@ -24,6 +24,15 @@ pub(super) fn check_commands(description: &Description) -> Result<(), SystemErro
     if let Some(key) = conflicting_key(description) {
         bail!("{key}: cannot be combined with `commands`, which lists all nodes; remove one");
     }
+    if description.workdir.is_some() {
+        bail!("workdir: `commands` run in the project's directory; start a line with `cd DIR &&`");
+    }
+    if !description.prepare.is_empty() || description.first_prepare.is_some() {
+        bail!(
+            "prepare: cannot be combined with `commands`; put it into each line, as in \
+             `test -d db || ./kv init; ./kv`"
+        );
+    }
     for (node, line) in (1..).map(Node).zip(lines) {
         if let Err(problem) = ServerLine::parse(line) {
             bail!("commands: cannot start {node} with {line:?}: {problem}");

@@ -9,7 +9,6 @@ pub(super) fn check_keys(role: &Role) -> Result<(), SystemError> {
     let prefix = &role.prefix;
     let container_keys = [
         ("entrypoint", role.entrypoint.is_some()),
-        ("workdir", role.workdir.is_some()),
         ("volumes", !role.volumes.is_empty()),
         ("volumes_from", !role.volumes_from.is_empty()),
         ("scratch", !role.scratch.is_empty()),

@@ -102,6 +102,9 @@ fn check_role(description: &Description, role: &Role) -> Result<(), SystemError>
     if role.port == 0 && needs_port(description, role) {
         bail!("{prefix}port: set it to a TCP port between 1 and 65535");
     }
+    if role.one_shot && role.after_start.is_some() {
+        bail!("{prefix}after_start: a `one_shot` role has no server to wait for; remove one");
+    }
     if role.can_downgrade && role.upgrade.is_none() {
         bail!("{prefix}can_downgrade: requires an `upgrade` command");
     }
