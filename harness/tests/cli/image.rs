@@ -252,8 +252,8 @@ fn power_loss_is_unconfirmed_with_data_outside_the_volumes() {
     write_scripted_target(&user, script, "volumes = ['/db']");
     user.expect(0, "run plan.toml --results . --target .");
     user.write("app.conf", "not data");
-    let mounts = "mounts = { '/app.conf' = '{dir}/app.conf' }";
-    write_scripted_target(&user, "ready; exec sleep 99", mounts);
+    let keys = "guarantees.persistence = 'none'\nmounts = { '/app.conf' = '{dir}/app.conf' }";
+    write_scripted_target(&user, "ready; exec sleep 99", keys);
     user.expect(0, "run plan.toml --results . --target .");
 }
 
