@@ -1,7 +1,7 @@
 //! Nodes that reach their peers on localhost, on each network backend. The nemesis's tests have the
 //! full table of addresses.
 
-use crate::script::{assert_error, script};
+use crate::script::{assert_contains, assert_error, script};
 use crate::{Results, finding, prerequisite, transcript};
 use std::process::Output;
 
@@ -9,6 +9,10 @@ tests! {
     faults_apply_through_the_switch: Cluster(8) => assert_faults_apply("--network=switch"),
     faults_apply_through_iptables: Cluster(8) => assert_faults_apply("--network=iptables"),
     faults_apply_through_the_relay: Unprivileged(6) => assert_faults_apply(UNPRIVILEGED),
+    commands_reach_peers_in_namespaces: Cluster(3)
+        => assert_commands_reach_peers("--network=switch"),
+    commands_reach_peers_through_the_relay: Unprivileged(3)
+        => assert_commands_reach_peers(UNPRIVILEGED),
     peer_port_in_use_twice_ends_the_run: Cluster(3),
     client_port_in_use_twice_ends_the_start: Unprivileged(3),
 }
@@ -69,12 +73,22 @@ while True:
     time.sleep(0.05)
 "#;
 
-/// Runs `steps` on three nodes with these `arguments`, and client ports from 21801 to 21803.
-fn run(results: &Results, backend: &str, arguments: [&str; 3], steps: &str) -> Output {
+/// The arguments of three nodes, each of which dials the next.
+const RING: [&str; 3] = [
+    "127.0.0.1 21801 21901 21902",
+    "127.0.0.1 21802 21902 21903",
+    "0.0.0.0 21803 21903 21901",
+];
+
+/// Returns a target of three nodes with these `arguments`, and client ports from 21801 to 21803.
+fn target(arguments: [&str; 3]) -> String {
+    let commands = arguments.map(|arguments| format!("python3 node.py {arguments}"));
+    format!("name = 'peers'\ncommands = {commands:?}\nports = [21801, 21802, 21803]\n")
+}
+
+fn run(results: &Results, backend: &str, target: &str, steps: &str) -> Output {
     prerequisite::python();
     results.write("project/node.py", NODE);
-    let commands = arguments.map(|arguments| format!("python3 node.py {arguments}"));
-    let target = format!("name = 'peers'\ncommands = {commands:?}\nports = [21801, 21802, 21803]");
     let target = results.write("project/target.toml", target);
     let plan = results.plan(&script("warm_up = '0s'\nrecovery_bound = '60s'", steps));
     results.run(&[&plan, "--target", &target, "--workload=none", backend])
@@ -114,12 +128,7 @@ fn assert_faults_apply(backend: &str) {
     }
 
     let results = Results::new();
-    let nodes = [
-        "127.0.0.1 21801 21901 21902",
-        "127.0.0.1 21802 21902 21903",
-        "0.0.0.0 21803 21903 21901",
-    ];
-    let output = run(&results, backend, nodes, &steps);
+    let output = run(&results, backend, &target(RING), &steps);
     assert!(
         matches!(output.status.code(), Some(0 | 2)),
         "{}",
@@ -131,16 +140,41 @@ fn assert_faults_apply(backend: &str) {
     }
 }
 
+fn assert_commands_reach_peers(backend: &str) {
+    let results = Results::new();
+    let join = "import socket, sys\n\
+                socket.create_connection(('localhost', 21901))\n\
+                print('joined from node', sys.argv[1])";
+    results.write("project/join.py", join);
+    let target = target(RING) + "after_start = ['python3', '{dir}/join.py', '{id}']";
+
+    let output = run(&results, backend, &target, "wait = 'answers $all'");
+    assert!(
+        matches!(output.status.code(), Some(0 | 2)),
+        "{}",
+        transcript(&output)
+    );
+    for id in [2, 3] {
+        let log = results.read(&format!("nodes/n{id}/after_start.log"));
+        assert_contains(&log, &[&format!("joined from node {id}")]);
+    }
+}
+
 fn peer_port_in_use_twice_ends_the_run() {
     let nodes = [
         "127.0.0.1 21801 21901",
         "0.0.0.0 21802 21901",
         "127.0.0.1 21803 21903 21901",
     ];
-    let output = run(&Results::new(), "--network=switch", nodes, "wait = '100s'");
+    let output = run(
+        &Results::new(),
+        "--network=switch",
+        &target(nodes),
+        "wait = '100s'",
+    );
     assert_error(
         &output,
-        64,
+        70,
         &["n1 and n2", "port 21901", "n3", "`commands`"],
     );
 }
@@ -151,6 +185,11 @@ fn client_port_in_use_twice_ends_the_start() {
         "127.0.0.1 21802 21902",
         "127.0.0.1 21802 21903",
     ];
-    let output = run(&Results::new(), UNPRIVILEGED, nodes, "wait = '100s'");
+    let output = run(
+        &Results::new(),
+        UNPRIVILEGED,
+        &target(nodes),
+        "wait = '100s'",
+    );
     assert_error(&output, 70, &["n2 and n3", "port 21802", "`commands`"]);
 }
