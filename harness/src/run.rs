@@ -94,6 +94,8 @@ pub(crate) use watch::FirstViolation;
 
 use crate::evidence::Evidence;
 use crate::plan::{Plan, ResolvedPlan, Variants};
+use crate::target::system::Unknown;
+use crate::target::system::builtin::Learned;
 use loaded_files::LoadedFiles;
 use recording::Recordings;
 use runner::Runner;
@@ -125,6 +127,24 @@ pub(crate) async fn run(
         evidence.plan = resolved.plan;
     }
     Ok(evidence)
+}
+
+/// Starts the cluster of `plan`, and finds the `unknown` part of its description by experiment. The
+/// nodes exit with the sandbox.
+///
+/// # Errors
+/// If the cluster does not serve, or the experiments are inconclusive.
+pub(crate) async fn learn(
+    plan: Plan,
+    setting: &RunSetting,
+    unknown: Unknown,
+) -> Result<Learned, RunError> {
+    let recordings = Recordings::start(&setting.directory, &plan)?;
+    let runner = Runner::start(plan, setting, &recordings)?;
+    match runner.learn(unknown).await {
+        Ok(learned) => Ok(learned),
+        Err(error) => Err(runner.abandon(error).await),
+    }
 }
 
 /// Starts the cluster, runs the phases, stops the cluster, and closes the evidence files.

@@ -45,7 +45,7 @@ pub(crate) struct NewArgs {
     /// Directory to create; it may exist if it is empty
     #[arg(value_name = "DIR")]
     pub(crate) dir: PathBuf,
-    /// Language of the client
+    /// Language of the client, or `http` for request templates without a program
     #[arg(long, value_enum, default_value_t = Language::Python)]
     pub(crate) client: Language,
     /// Start from a copy of a built-in system; see `ordeal list`
@@ -60,9 +60,11 @@ pub(crate) struct NewArgs {
     pub(crate) serves: Vec<Serves>,
 }
 
-/// The language of a starter client.
+/// The language of a starter client, or the protocol of a built-in one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Language {
+    /// No program: `target.toml` describes the requests
+    Http,
     /// `client.py`
     Python,
     /// `client.go`, which must be compiled
@@ -97,4 +99,7 @@ pub(crate) struct TargetCheckArgs {
     /// Keep the node logs and other files of the check in DIR/runs
     #[arg(long, value_name = "DIR")]
     pub(crate) results: Option<PathBuf>,
+    /// Only learn and save the next missing part of the description
+    #[arg(long, hide = true)]
+    pub(crate) learn_only: bool,
 }

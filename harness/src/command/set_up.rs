@@ -53,6 +53,7 @@ pub(super) fn set_up(
     cleanup: impl FnOnce(),
 ) -> Result<(ResolvedPlan, RunSetting), Failure> {
     if let Some(system) = &mut plan.cluster.system {
+        system.require_learned().map_err(Failure::usage)?;
         // Fetch the images now, because the sandbox has no access to the network.
         system.fetch_images().map_err(Failure::usage)?;
     }

@@ -7,9 +7,11 @@
 mod adapter;
 mod check;
 mod conversion;
+mod learn;
 mod placeholders;
+mod sandboxed;
 
-use crate::args::{Language, NewArgs, TargetCommand};
+use crate::args::{Language, NewArgs, TargetCheckArgs, TargetCommand};
 use crate::config::names;
 use crate::failure::Failure;
 use crate::output::console::{exit_after_printing, print};
@@ -37,13 +39,32 @@ pub(crate) fn target(command: &TargetCommand, targets: &Targets) -> Exit {
             Ok(source) => exit_after_printing(print(&source), Exit::Valid),
             Err(failure) => failure.report(),
         },
-        TargetCommand::Check(args) => check::check(args, targets).unwrap_or_else(Failure::report),
+        TargetCommand::Check(args) => check(args, targets).unwrap_or_else(Failure::report),
+    }
+}
+
+/// Completes the target's description if it needs that, and tests the target.
+fn check(args: &TargetCheckArgs, targets: &Targets) -> Result<Exit, Failure> {
+    if args.learn_only {
+        return learn::learn_next(args, targets).map(|()| Exit::Valid);
+    }
+    match learn::complete(args)? {
+        Exit::Valid => check::check(args, targets),
+        failed => Ok(failed),
     }
 }
 
 /// Returns the names and contents of the files of a starter target with a client in `language`.
 fn starter(name: &str, language: Language) -> Vec<(&'static str, String)> {
+    let server = (
+        "server.py",
+        include_str!("../../starter/server.py").to_owned(),
+    );
     let (file, client) = match language {
+        Language::Http => {
+            let description = include_str!("../../starter/http.toml");
+            return vec![("target.toml", description.replace("NAME", name)), server];
+        }
         Language::Python => ("client.py", include_str!("../../starter/client.py")),
         Language::Go => ("client.go", include_str!("../../starter/client.go")),
         Language::Rust => ("client.rs", include_str!("../../starter/client.rs")),
@@ -56,10 +77,7 @@ fn starter(name: &str, language: Language) -> Vec<(&'static str, String)> {
         .replace("CLIENT", client_command(language));
     vec![
         ("target.toml", description),
-        (
-            "server.py",
-            include_str!("../../starter/server.py").to_owned(),
-        ),
+        server,
         (file, client.to_owned()),
     ]
 }
@@ -67,6 +85,7 @@ fn starter(name: &str, language: Language) -> Vec<(&'static str, String)> {
 /// Returns the start of the command of the starter client in `language`, as TOML strings.
 fn client_command(language: Language) -> &'static str {
     match language {
+        Language::Http => unreachable!("a built-in client has no command"),
         Language::Python => r#""python3", "{dir}/client.py""#,
         Language::Go | Language::Rust => r#""{dir}/client""#,
         Language::Shell => r#""bash", "{dir}/client.sh""#,
@@ -122,6 +141,12 @@ fn new(args: &NewArgs) -> Result<String, Failure> {
     let unwritable = |error: io::Error| {
         Failure::usage(format!("cannot write to {}: {error}", args.dir.display()))
     };
+    if args.client == Language::Http && args.from.is_some() {
+        return Err(Failure::usage(
+            "--from creates a client program; omit `--client http`, and then replace the table \
+             [client] with [client.http]",
+        ));
+    }
     // `create` checks this too, but only after the conversion, which may spend time pulling images.
     if let Ok(mut entries) = args.dir.read_dir()
         && entries.next().is_some()

@@ -40,6 +40,8 @@ use super::setting::RunSetting;
 use crate::evidence::RunRecord;
 use crate::finding::facts::OwnCommands;
 use crate::plan::Plan;
+use crate::target::system::Unknown;
+use crate::target::system::builtin::Learned;
 use closing::ClosingPhase;
 use context::RunContext;
 use final_reads::FinalReads;
@@ -167,6 +169,11 @@ impl<'a> Runner<'a> {
 
         self.recover(main_result?).await?;
         commands.finish(&self.run, &self.record).await
+    }
+
+    /// Starts the cluster, and finds the `unknown` part of its description by experiment.
+    pub(super) async fn learn(&self, unknown: Unknown) -> Result<Learned, RunError> {
+        Startup::begin(&self.run).until_learned(unknown).await
     }
 
     async fn start_up(&mut self) -> Result<(), RunError> {

@@ -2,12 +2,14 @@
 //!
 //! ```text
 //!   target.toml ──▶ Description ──▶ System ──▶ ordeal launch … ──▶ node
-//!                   (in the plan)      └─────▶ client program ◀──JSON lines──▶ worker
+//!                   (in the plan)      ├─────▶ client program ◀──JSON lines──▶ worker
+//!                                      └─────▶ or a built-in client
 //! ```
 //!
 //! `docs/reference/target-toml.md` documents the file, and `docs/reference/client-protocol.md` the
 //! requests and responses.
 
+pub(crate) mod builtin;
 mod cluster;
 mod container;
 mod description;
@@ -27,7 +29,7 @@ mod task;
 pub(crate) mod template;
 
 pub(crate) use description::{Description, Logs, Protocol, UnsupportedOperation, build_command};
-pub(crate) use description::{External, Role, embeddable, key_prefix};
+pub(crate) use description::{External, Role, Unknown, embeddable, key_prefix};
 pub(crate) use description::{installed_file, words_of};
 pub(crate) use executable::search_path;
 pub(crate) use host::{SHARED_MEMORY, bind_opened, mentioned_in, open_path};
@@ -43,6 +45,7 @@ use super::{BoxFuture, Client, ClientError, NodeProgram, NodeSpec, Probe, Target
 use crate::compat;
 use crate::config::names::UnknownName;
 use crate::config::unreadable::with_fix;
+use builtin::{Api, BuiltInClient, Service};
 use description::{Placeholders, Site};
 use launch::Launch;
 use ordeal_nemesis::backend::AdminCommandKind;
@@ -60,7 +63,7 @@ use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Component, Path, PathBuf};
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 /// The subdirectory of a run directory that holds the target's own files.
@@ -107,6 +110,10 @@ pub struct System {
     version: OnceLock<String>,
     /// The running client programs.
     pool: Pool,
+    /// The interface of the built-in client, if the target has one instead of a program.
+    api: Option<Arc<Api>>,
+    /// What the built-in clients share, set when the run begins.
+    service: OnceLock<Arc<Service>>,
 }
 
 impl System {
@@ -128,6 +135,8 @@ impl System {
         Ok(System {
             options: description.resolve_options(options)?,
             pool: Pool::new(&description.client, description.times().start),
+            api: description.api()?.map(Arc::new),
+            service: OnceLock::new(),
             site: OnceLock::new(),
             arguments: Mutex::default(),
             version: OnceLock::new(),
@@ -310,6 +319,10 @@ impl Target for System {
         deadline: Duration,
     ) -> BoxFuture<'_, Result<Box<dyn Client>, ClientError>> {
         Box::pin(async move {
+            if let Some(service) = self.service.get() {
+                let client = BuiltInClient::new(service.clone(), node, deadline);
+                return Ok(Box::new(client) as Box<dyn Client>);
+            }
             let command = || self.client_command(node);
             let client = self.pool.connect(node, command, deadline).await?;
             Ok(Box::new(client) as Box<dyn Client>)
@@ -364,6 +377,9 @@ impl Target for System {
         Box::pin(async move {
             if !self.description.client.has_setup {
                 return Ok(());
+            }
+            if let Some(service) = self.service.get() {
+                return service.set_up(node, deadline).await;
             }
             let command = || self.client_command(node);
             let client = self.pool.connect(node, command, deadline).await;

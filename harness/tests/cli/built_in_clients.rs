@@ -1,3 +1,150 @@
 //! Clients that `target.toml` describes with request templates.
 
-tests![];
+use crate::{Finish, Results, copy_files, edit, prerequisite, read, transcript};
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+
+tests! {
+    starter_is_learned_once_and_shows_its_bug: Cluster(40),
+    leader_is_found_without_a_status_request: Cluster(30),
+    etcd_is_tested_over_grpc: Server(50),
+    redis_is_learned_over_resp: Server(10),
+    unknown_port_is_reported_with_the_real_ones: Cluster(4),
+}
+
+/// Returns the fraction of the latest run's `f` operations that succeeded.
+fn success_rate(results: &Results, f: &str) -> f64 {
+    let history = results.json_lines("history.jsonl");
+    let count = |kind: &str| {
+        let events = history.iter();
+        events
+            .filter(|it| it["f"] == f && it["type"] == kind)
+            .count() as f64
+    };
+    count("ok") / count("invoke")
+}
+
+fn starter_is_learned_once_and_shows_its_bug() {
+    prerequisite::python();
+    let results = Results::new();
+    results.exits("target new kv --client http", 0);
+    let file = results.at("kv/target.toml");
+    fs::set_permissions(&file, fs::Permissions::from_mode(0o640)).unwrap();
+    let written = read(&file);
+
+    let refusal = transcript(&results.exits("run --target ./kv --results .", 64));
+    assert!(refusal.contains("ordeal target check"), "{refusal}");
+    assert_eq!(read(&file), written, "a run never learns");
+
+    results.ordeal("target check ./kv").finish();
+    let learned = read(&file);
+    insta::assert_snapshot!(learned.strip_prefix(&written).unwrap());
+    assert_eq!(file.metadata().unwrap().permissions().mode() & 0o777, 0o640);
+
+    let run = "run --target ./kv --results . --seed 1 --nemesis partition --time 30s";
+    results.exits(&format!("{run} --stop-on-violation"), 1);
+    assert_eq!(results.verdict()["consistency"]["validity"], "invalid");
+    assert_eq!(read(&file), learned);
+    assert_eq!(fs::read_dir(results.at("kv")).unwrap().count(), 2);
+}
+
+/// A store whose nodes share one directory. The node that holds its lock leads, and the others
+/// refuse all requests.
+const LOCKING_STORE: &str = r#"
+import fcntl, os, socket, sys
+port, shared = int(sys.argv[1]), sys.argv[2]
+lock = open(f"{shared}/lock", "w")
+
+def respond(command, key, value=None):
+    try:
+        fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except BlockingIOError:
+        return "ERR not the leader"
+    path = f"{shared}/k{key}"
+    if command == "GET":
+        return f"VALUE {open(path).read()}" if os.path.exists(path) else "NIL"
+    with open(f"{shared}/new", "w") as file:
+        file.write(value)
+    os.rename(f"{shared}/new", path)
+    return "OK"
+
+server = socket.create_server(("127.0.0.1", port))
+while True:
+    with server.accept()[0] as client:
+        try:
+            if words := client.recv(1024).decode().split():
+                client.sendall(f"{respond(*words)}\n".encode())
+        except OSError:
+            pass
+"#;
+
+fn leader_is_found_without_a_status_request() {
+    prerequisite::python();
+    let results = Results::new();
+    results.write("kv/store.py", LOCKING_STORE);
+    let description = "name = 'kv'\nguarantees.persistence = 'none'\n\
+        commands = ['python3 store.py 7001 {shared}', 'python3 store.py 7002 {shared}',\n\
+                    'python3 store.py 7003 {shared}']\n\
+        [client.line]\nport = 7002\nwrite = 'SET {key} {value}'\nread = 'GET {key}'\n";
+    results.write("kv/target.toml", description);
+    results.exits("target check ./kv", 0);
+    let file = results.at("kv/target.toml");
+    assert!(read(&file).contains("write.at = \"leader\""));
+
+    // The shared directory survives any fault.
+    edit(&file, "guarantees.persistence = 'none'\n", "");
+    results.exits(
+        "run --target ./kv --results . --seed 1 --nemesis kill-leader --time 6s",
+        0,
+    );
+    let events = results.json_lines("events.jsonl");
+    let leaders = events.iter().filter(|event| event["role"] == "leader");
+    assert!(leaders.count() > 1, "{events:?}");
+    assert!(success_rate(&results, "write") > 0.7);
+}
+
+fn etcd_is_tested_over_grpc() {
+    prerequisite::program("etcd");
+    let results = Results::new();
+    copy_files("examples/templates", &results.at("etcd"));
+    results.exits("target check etcd/etcd-grpc.toml --nodes 1", 0);
+
+    let run = "run --target etcd/etcd-grpc.toml --results . --seed 1 --nodes 3";
+    results.exits(&format!("{run} --nemesis kill --time 5s"), 0);
+    for f in ["read", "write", "cas", "delete"] {
+        assert!(success_rate(&results, f) > 0.0, "{f}");
+    }
+
+    // The plan has the `.proto` file.
+    fs::remove_file(results.at("etcd/etcd.proto")).unwrap();
+    let plan = results.latest("plan.toml");
+    results.ordeal("run --dry-run").arg(plan).exits(0);
+}
+
+fn redis_is_learned_over_resp() {
+    prerequisite::program("redis-server");
+    let results = Results::new();
+    let description = "name = 'redis'\n\
+        commands = ['redis-server --port 7001 --protected-mode no --appendonly yes']\n\
+        [client.resp]\nport = 7001\nwrite = 'SET {key} {value}'\nread = 'GET {key}'\n\
+        delete = 'DEL {key}'\n";
+    let file = results.write("redis/target.toml", description);
+    results.exits("target check ./redis", 0);
+    insta::assert_snapshot!(read(file).strip_prefix(description).unwrap());
+}
+
+fn unknown_port_is_reported_with_the_real_ones() {
+    prerequisite::python();
+    let results = Results::new();
+    results.exits("target new kv --client http", 0);
+    let file = results.at("kv/target.toml");
+    edit(&file, "port = 8081", "port = 9000");
+    edit(&file, "failover", "timeouts.startup = '3s'\nfailover");
+
+    let printed = transcript(&results.exits("target check ./kv --results .", 70));
+    assert!(
+        printed.contains("no node listens on the client's `port`, 9000"),
+        "{printed}"
+    );
+    assert!(!read(&file).contains("[learned]"));
+}

@@ -2,6 +2,7 @@
 
 mod checks;
 mod empty_keys;
+mod learning;
 mod members;
 mod roles;
 mod timer;
@@ -16,9 +17,11 @@ use crate::run::cluster_view::node_at;
 use crate::run::error::RunError;
 use crate::run::worker::RunPhase;
 use crate::target::image::Running;
-use crate::target::system::Protocol;
+use crate::target::system::builtin::Learned;
+use crate::target::system::{Protocol, Unknown};
 use checks::check_defects;
 use empty_keys::require_empty_keys;
+use learning::Experiments;
 use ordeal_checker::history::{Outcome, Time};
 use ordeal_nemesis::Node;
 use roles::RoleStarter;
@@ -178,6 +181,12 @@ impl<'r> Startup<'r> {
             sleep(POLL_INTERVAL).await;
         }
         Ok(self.run.setting.clock.now())
+    }
+
+    /// Starts a target whose description is incomplete, and finds the `unknown` part.
+    pub(super) async fn until_learned(self, unknown: Unknown) -> Result<Learned, RunError> {
+        let Startup { run, timer } = &self;
+        Experiments { run, timer }.find(unknown).await
     }
 
     /// Sends the setup request to each of the first `node_count` nodes in turn, until one succeeds.

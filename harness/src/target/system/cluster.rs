@@ -4,6 +4,7 @@
 //! A node's command line is always `ordeal launch FILE`. That file is rewritten to change what the
 //! next start does, for example after an upgrade.
 
+use super::builtin::BuiltInProbe;
 use super::container::{self, ContainerProbe};
 use super::description::{Action, Placeholders, SHARED, Site};
 use super::launch::{self, Launch};
@@ -72,6 +73,12 @@ impl NodePrograms for System {
             self.pool.log.set_secrets(secrets);
         }
         let _ = self.pool.cluster.set(addresses.into());
+        if let Some(api) = self.api.clone() {
+            let addresses = addresses.iter().map(|ip| self.address(*ip)).collect();
+            let description = &self.description;
+            let service = description.service(api, addresses, &self.options, run_dir);
+            let _ = self.service.set(service);
+        }
 
         container::publish_hostnames(&self.values(Node(1))).map_err(|error| {
             ClientError::new(format!("cannot add `hostnames` to /etc/hosts: {error}"))
@@ -176,6 +183,14 @@ impl Driver for System {
         node: SocketAddr,
         deadline: Duration,
     ) -> Result<Box<dyn StatusProbe>, ClientError> {
+        if let Some(service) = self.service.get() {
+            let role = self.site().role(self.node_at(node.ip()));
+            return Ok(if role.serves_clients() || role.has_status == Some(true) {
+                Box::new(BuiltInProbe::new(service.clone(), node, deadline))
+            } else {
+                Box::new(basic_probe(self, node, deadline))
+            });
+        }
         Ok(match self.program_probe(node, deadline) {
             Some(probe) => Box::new(probe),
             None => Box::new(basic_probe(self, node, deadline)),

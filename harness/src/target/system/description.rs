@@ -14,6 +14,7 @@ macro_rules! bail {
     ($($message:tt)+) => { return Err(SystemError(format!($($message)+))) };
 }
 
+mod built_in_client;
 mod client;
 mod external;
 mod files;
@@ -34,6 +35,7 @@ mod timeouts;
 mod validation;
 mod values;
 
+pub(crate) use built_in_client::Unknown;
 pub(crate) use client::{ClientProgram, Protocol, UnsupportedOperation};
 pub(crate) use external::{External, key_prefix};
 #[cfg(test)]
@@ -48,9 +50,11 @@ pub(super) use start::{main_command, prepare_commands};
 pub(super) use values::{LineOrWords, StopSignal};
 
 use super::SystemError;
+use super::builtin::{Api, Service, Settings};
 use crate::config::alias::{Alias, HiddenKeys, Spellings};
 use crate::config::guarantees::Guarantees;
 use crate::config::toml_file;
+use crate::output::shell::shell_quote;
 use crate::store::SECRETS_VARIABLE;
 use crate::store::confined::UnsafePath;
 use crate::target::Times;
@@ -63,7 +67,9 @@ use ordeal_nemesis::{FaultClass, Node};
 use ordeal_workloads::WorkloadName;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 use std::path::{Component, Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 use std::{fs, io};
 use templates::Template;
@@ -100,6 +106,7 @@ impl<'de> Deserialize<'de> for Description {
         let mut spellings = Spellings::default();
         let table = HIDDEN_KEYS.resolve(deserializer, &mut spellings);
         let mut description = Description::deserialize(table)?;
+        built_in_client::complete(&mut description);
 
         // A file that sets no client protocol gets version 2 if it uses any of the newer keys. A
         // file with only older keys may have a client that knows only version 1.
@@ -142,6 +149,8 @@ impl Description {
         let checked = description.check();
         checked.map_err(|error| SystemError::at(file.display(), error))?;
         files::load_files(&mut description, directory)?;
+        let loaded = built_in_client::load_schema(&mut description, directory);
+        loaded.map_err(|error| SystemError::at(file.display(), error))?;
         description.source = Some(absolute);
         Ok(description)
     }
@@ -228,7 +237,7 @@ impl Description {
     /// # Errors
     /// If an option is unknown or has an invalid value, or if a value moves a configuration file
     /// out of the run directory.
-    pub(super) fn resolve_options(
+    pub(crate) fn resolve_options(
         &self,
         options: &BTreeMap<String, String>,
     ) -> Result<BTreeMap<String, String>, SystemError> {
@@ -510,6 +519,7 @@ impl Description {
             || self.external.is_some()
             || self.groups.is_some()
             || self.client.has_status
+            || self.client.built_in().is_some()
             || self.admin != Admin::default()
             || !(self.roles.is_empty() && self.faults.is_empty())
             || !(self.bootstrap.is_empty() && self.founder_flags.is_empty())
@@ -524,6 +534,66 @@ impl Description {
     /// Returns the target's timeouts and intervals, with defaults for those that are not set.
     pub(crate) fn times(&self) -> Times {
         self.timing.times()
+    }
+
+    // The built-in client
+
+    /// Returns the interface of the built-in client, if there is one.
+    ///
+    /// # Errors
+    /// If its `.proto` file is invalid, or does not fit its templates.
+    pub(crate) fn api(&self) -> Result<Option<Api>, SystemError> {
+        built_in_client::api(self)
+    }
+
+    /// Returns what the built-in clients of the run in `run_dir` share. `addresses` has the client
+    /// address of each node, and `options` the value of every option.
+    pub(crate) fn service(
+        &self,
+        api: Arc<Api>,
+        addresses: Vec<SocketAddr>,
+        options: &BTreeMap<String, String>,
+        run_dir: &Path,
+    ) -> Arc<Service> {
+        let is_external = self.external.is_some();
+        let settings = Settings {
+            addresses,
+            options: options.clone(),
+            key_prefix: is_external.then(|| key_prefix(run_dir)).unwrap_or_default(),
+            has_fixed_leader: !self.failover,
+            has_large_values: self.client.large_values,
+        };
+        Arc::new(Service::new(api, settings))
+    }
+
+    /// Returns what experiments must find out next, before the target can run.
+    pub(crate) fn next_unknown(&self) -> Option<Unknown> {
+        built_in_client::next_unknown(self)
+    }
+
+    /// Lets the cluster start for those experiments. Until the ports are known, one stands for all.
+    pub(crate) fn prepare_for_learning(&mut self) {
+        if let Some(Unknown::Ports(port)) = self.next_unknown() {
+            self.port = port;
+        }
+        self.is_for_learning = true;
+    }
+
+    /// Returns an error if the target cannot run before `ordeal target check` has completed it.
+    pub(crate) fn require_learned(&self) -> Result<(), SystemError> {
+        let missing = match (self.next_unknown(), self.client.built_in()) {
+            _ if self.is_for_learning => return Ok(()),
+            (Some(Unknown::Ports(_)), _) => "the client port of each node".to_owned(),
+            (Some(Unknown::Rules), Some((_, requests))) => requests.missing_rules().join(", "),
+            _ => return Ok(()),
+        };
+        let path = self.source.as_deref().unwrap_or(Path::new(FILE));
+        bail!(
+            "target {} lacks {missing}, and a run does not guess; learn and save what is missing \
+             with `ordeal target check {}`",
+            self.name,
+            shell_quote(&path.to_string_lossy())
+        );
     }
 
     // Templates

@@ -1,5 +1,6 @@
 //! The `[client]` table of a `target.toml`.
 
+use super::super::builtin::{Requests, Transport};
 use super::values::{is_one, one};
 use crate::config::alias::{Alias, HiddenKeys, Spellings};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -18,10 +19,12 @@ const HIDDEN_KEYS: HiddenKeys = HiddenKeys {
     unlisted: &[],
 };
 
-/// The command line and capabilities of the client program, which sends requests to one node.
+/// The client, which sends requests to one node, and its capabilities. It is either a program, or
+/// built in and described by request templates.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(remote = "Self")]
 pub(crate) struct ClientProgram {
+    #[serde(default)]
     pub(crate) command: Vec<String>,
     /// The protocol version. In a deserialized description, `None` means version 1, which stored
     /// plans do not mention.
@@ -52,6 +55,11 @@ pub(crate) struct ClientProgram {
     /// Whether the client handles `delete` on registers and `remove` on the set.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) deletes: bool,
+    /// This key and the next three describe a built-in client. At most one of them is set.
+    http: Option<Box<Requests>>,
+    line: Option<Box<Requests>>,
+    resp: Option<Box<Requests>>,
+    grpc: Option<Box<Requests>>,
     /// The name under which the file has each renamed key.
     #[serde(skip)]
     pub(super) spellings: Spellings,
@@ -79,11 +87,38 @@ impl<'de> Deserialize<'de> for ClientProgram {
 impl ClientProgram {
     /// Returns the value for a description without a `[client]` table.
     pub(super) fn absent() -> Self {
-        toml::from_str("command = []").expect("only the command is required")
+        toml::from_str("").expect("no key is required")
     }
 
     pub(crate) fn is_absent(&self) -> bool {
-        self.command.is_empty()
+        self.command.is_empty() && self.built_in().is_none()
+    }
+
+    /// Returns the tables of built-in clients that are set.
+    pub(super) fn built_in_tables(&self) -> impl Iterator<Item = (Transport, &Requests)> {
+        let tables = [
+            (Transport::Http, &self.http),
+            (Transport::Line, &self.line),
+            (Transport::Resp, &self.resp),
+            (Transport::Grpc, &self.grpc),
+        ];
+        let tables = tables.into_iter();
+        tables.filter_map(|(transport, table)| Some((transport, table.as_deref()?)))
+    }
+
+    /// Returns the protocol and the templates of the client, if it is a built-in one.
+    pub(crate) fn built_in(&self) -> Option<(Transport, &Requests)> {
+        self.built_in_tables().next()
+    }
+
+    pub(super) fn built_in_mut(&mut self) -> Option<&mut Requests> {
+        let tables = [
+            &mut self.http,
+            &mut self.line,
+            &mut self.resp,
+            &mut self.grpc,
+        ];
+        tables.into_iter().find_map(Option::as_deref_mut)
     }
 
     pub(crate) fn protocol(&self) -> Protocol {

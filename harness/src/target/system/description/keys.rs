@@ -8,6 +8,7 @@
 
 mod macros;
 
+use super::super::builtin::Learned;
 use super::client::ClientProgram;
 use super::external::External;
 use super::groups::Groups;
@@ -286,6 +287,12 @@ declare_description! {
         #[serde(default = "ClientProgram::absent")]
         #[serde(skip_serializing_if = "ClientProgram::is_absent")]
         pub(crate) client: ClientProgram,
+        /// What `ordeal target check` has found. Deserialization moves it to `ports` and `client`.
+        #[serde(skip_serializing)]
+        pub(super) learned: Option<Learned>,
+        /// Whether this is the description for those experiments, which may still lack the rules.
+        #[serde(skip)]
+        pub(super) is_for_learning: bool,
         /// Fault classes that the system is not designed to tolerate, each with the reason.
         #[serde(rename(serialize = "without"))]
         #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]

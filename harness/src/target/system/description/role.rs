@@ -19,7 +19,7 @@ pub(super) struct RoleTemplates<'a> {
 }
 
 impl Role {
-    pub(super) fn serves_clients(&self) -> bool {
+    pub(crate) fn serves_clients(&self) -> bool {
         self.serves_clients.unwrap_or(true)
     }
 

@@ -21,7 +21,7 @@ pub(super) fn commands<'a>(description: &'a Description, roles: &'a [Role]) -> V
         .iter()
         .flat_map(|role| role.templates(sidecars_key).commands);
     let mut commands = Vec::from_iter(of_roles);
-    if !description.client.is_absent() {
+    if !description.client.command.is_empty() {
         // Validation reports the first error in this list. The client's command is second, after
         // that of the first role.
         let key = "client.command".to_owned();

@@ -17,7 +17,7 @@ use super::placeholder::{
 use super::placeholder::{Placeholders, SHARED, Site};
 use super::templates::{self, Template};
 use super::values::KeyedArgs;
-use super::{MIN_NODES, SystemError, client, has_parent_component, join_names};
+use super::{MIN_NODES, SystemError, built_in_client, client, has_parent_component, join_names};
 use ordeal_nemesis::network::NODES_MAX;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -29,6 +29,7 @@ const CONCURRENT_REQUESTS_MAX: u32 = 1024;
 pub(super) fn check(description: &Description) -> Result<(), SystemError> {
     commands::check_commands(description)?;
     check_values(description)?;
+    built_in_client::check(description)?;
     check_roles(description, None)?;
     operations::check_operations(description)?;
     external::check_external(description)?;

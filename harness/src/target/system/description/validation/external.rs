@@ -22,7 +22,9 @@ pub(super) fn check_external(description: &Description) -> Result<(), SystemErro
     }
 
     let client_args = &description.client.command;
-    if !client_args.iter().any(|arg| arg.contains("{prefix}")) {
+    // A built-in client puts the prefix before `{key}` by itself.
+    let is_built_in = description.client.built_in().is_some();
+    if !is_built_in && !client_args.iter().any(|arg| arg.contains("{prefix}")) {
         let message = "the client of an external cluster must put a prefix before all keys, \
                        so that a run touches no other data; pass it {prefix}";
         return Err(SystemError::at("client.command", message));

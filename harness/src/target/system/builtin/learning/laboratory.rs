@@ -1,0 +1,22 @@
+//! What the experiments need from a run, and what they tell it if they fail.
+
+/// The cluster on which the experiments run.
+pub(crate) trait Laboratory {
+    /// Returns true once the cluster has had all its time to start.
+    fn is_overdue(&self) -> bool;
+
+    /// Pauses all nodes except the one with the zero-based index `node`.
+    fn pause_all_but(&self, node: usize) -> Result<(), String>;
+
+    /// Resumes all nodes.
+    fn resume_all(&self) -> Result<(), String>;
+}
+
+/// The reason why the experiments gave no rules.
+#[derive(Debug)]
+pub(crate) enum LearningError {
+    /// No write became readable. The text describes the last attempt.
+    NeverServed(String),
+    /// The cluster serves, but a rule is unclear. The text says what the user must write.
+    Unclear(String),
+}
