@@ -97,6 +97,8 @@ pub(super) fn create(project: &Project, is_simulated: bool, owner: &str) -> io::
         }
     }
     view.bind(&view.run_dir)?;
+    // The directory that `{data}` names must be durable too. The launcher reports a failure later.
+    let _ = fs::create_dir(project.disk().join("data"));
     view.overlays.persist(MACHINE);
 
     env::set_current_dir(&view.root)?;
