@@ -5,7 +5,6 @@
 //! cluster is *at rest*: no status has changed or been read recently.
 
 use super::backward_step::SteppedBack;
-use super::disk_use::DiskUseMeter;
 use super::doorbell::Doorbell;
 use super::member_watch::MemberWatch;
 use super::mortality::Mortality;
@@ -79,8 +78,6 @@ pub(crate) struct ClusterView {
     pub(super) mortality: Mutex<Mortality>,
     /// The nodes that were restarted because healing a clock fault may have stalled them.
     pub(super) stepped_back: SteppedBack,
-    /// The measurement of which nodes use their disks.
-    pub(super) disk_use: DiskUseMeter,
     /// The nodes that have exited and wait for the harness to restart them.
     pub(super) revival: Revival,
     /// Cancelled when too many nodes have crashed for the rest to serve.

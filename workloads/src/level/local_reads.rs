@@ -204,7 +204,8 @@ mod tests {
             (Some(EventKind::Fail), Invalid),
         ] {
             let mut events = script(
-                "3 write k2 5 @1-2; 3 read k2 final @3-4 → 5; 1 write k1 1 @5-9; 2 read k1 @6-7 → 1",
+                "3 write k2 5 @1-2; 3 read k2 final @3-4 → 5; \
+                 1 write k1 1 @5-9; 2 read k1 @6-7 → 1",
             );
             events.sort_by_key(|event| event.time);
             let write = events.pop().unwrap();

@@ -56,10 +56,12 @@ pub(in crate::checks) fn finding(evidence: &Evidence) -> Option<Finding> {
         return None;
     }
 
+    let system = plan.cluster.system.as_ref();
     let facts = UnusedDisks {
         nodes: disk_use.unused.clone(),
         power_losses: power_losses.len(),
         other_faults: other_faults.len(),
+        has_data_placeholder: system.is_some_and(|system| !system.has_literal_commands()),
         suggestion: is_untested.then(|| Suggestion {
             promise: WeakerPromise::NoPersistence,
             has_guarantees: plan.declares_guarantees(),

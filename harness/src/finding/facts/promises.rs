@@ -31,6 +31,9 @@ pub(crate) struct UnusedDisks {
     pub(crate) power_losses: usize,
     /// The number of other confirmed faults, which do not count.
     pub(crate) other_faults: usize,
+    /// Whether the target chooses what is on the disks, through `{data}`. A node with a literal
+    /// command has all its files there.
+    pub(crate) has_data_placeholder: bool,
     /// Set if no node stored anything, and the target does not declare that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) suggestion: Option<Suggestion>,

@@ -10,7 +10,7 @@ const RESPONSE_CHARS_MAX: usize = 100;
 
 impl Display for UnusedDisks {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} stored nothing in {{data}}", list(&self.nodes))?;
+        write!(f, "{} stored nothing on disk", list(&self.nodes))?;
         match self.power_losses {
             0 => {}
             1 => f.write_str("; 1 power loss counts only as a kill")?,
@@ -20,8 +20,8 @@ impl Display for UnusedDisks {
             let faults = counted(self.other_faults, "disk fault");
             write!(f, "; {faults} tested nothing")?;
         }
-        if self.suggestion.is_some() {
-            f.write_str("; make the nodes keep their data there")?;
+        if self.suggestion.is_some() && self.has_data_placeholder {
+            f.write_str("; only files in {data} are on a node's disk")?;
         }
         Ok(())
     }
@@ -38,7 +38,7 @@ impl Display for Hint {
                 Ok(())
             }
             Hint::NothingStored { .. } => f.write_str(
-                "no node stored anything in {data}, and every violation follows a restart",
+                "no node stored anything on its disk, and every violation follows a restart",
             ),
             Hint::DependsOnRule(dependence) => dependence.fmt(f),
         }

@@ -176,7 +176,7 @@ impl<'r, 'a> MainPhase<'r, 'a> {
             result?;
         }
 
-        self.record.disk_use = run.cluster.disk_use.measure(&run.deployed).await;
+        self.record.disk_use = self.workers.disk_use.measure(&run.deployed).await;
 
         // The recovery is timed from the last heal, or from now if a node has only just restarted.
         let has_restarted = healed::restart_exited_nodes(run, &reports)?;

@@ -60,7 +60,7 @@ impl<'r, 'a> WarmUp<'r, 'a> {
         let run = &*self.run;
         let capabilities = run.plan.capabilities();
         if capabilities.has_history || capabilities.has_test_commands {
-            let meter = &run.cluster.disk_use;
+            let meter = &self.workers.disk_use;
             meter.begin(&run.plan, run.setting, &run.deployed).await;
         }
 
@@ -71,7 +71,7 @@ impl<'r, 'a> WarmUp<'r, 'a> {
 
         // No node has restarted yet, so the smallest change shows that it uses its disk. The main
         // phase examines the other nodes again, and records the result.
-        self.run.cluster.disk_use.measure(&self.run.deployed).await;
+        self.workers.disk_use.measure(&self.run.deployed).await;
 
         // In a real cluster, the files of the installation reach the disk long before the first
         // crash. Flush them, so that a power loss cannot destroy them, unless the plan is meant to

@@ -3,6 +3,7 @@
 
 use super::context::RunContext;
 use crate::plan::{Pacing, Plan, PlannedWorkers};
+use crate::run::disk_use::DiskUseMeter;
 use crate::run::error::RunError;
 use crate::run::limit::Limit;
 use crate::run::worker::{
@@ -23,6 +24,8 @@ pub(super) struct Workers {
     used_keys: BTreeSet<Key>,
     /// The cleanup requests of each finished worker.
     cleanup: VecDeque<Vec<Request>>,
+    /// The measurement of which disks change while the workers write.
+    pub(super) disk_use: DiskUseMeter,
 }
 
 impl Workers {
@@ -53,6 +56,7 @@ impl Workers {
             tasks: JoinSet::new(),
             used_keys: BTreeSet::new(),
             cleanup: VecDeque::new(),
+            disk_use: DiskUseMeter::default(),
         }
     }
 
