@@ -82,7 +82,7 @@ mod watch;
 pub use deployment::{Backends, Deployment, ExitHandler, Fact, StepResult, UndoRecorder};
 pub(crate) use disks::DiskKind;
 pub(crate) use error::{DeclarationError, RunError};
-pub(crate) use inspection::{InspectionResult, inspect, schedule_declared};
+pub(crate) use inspection::{Grade, InspectionResult, Outlook, inspect, schedule_declared};
 pub(crate) use interaction::Interaction;
 pub(crate) use interrupt::{Interrupt, on_signals};
 pub(crate) use limit::Limit;

@@ -82,10 +82,10 @@ pub(crate) enum Language {
 #[derive(Args, Clone, Debug)]
 #[command(after_help = "\
 Exit codes:
-  0   all checks passed
-  1   the client reported a wrong result or outcome, or the protocol events are wrong
+  0   no test found a mistake (WEAK means that the system promises less than a run checks)
+  1   the description, the client or the protocol events are wrong
   64  invalid target.toml, or a missing executable
-  70  the node did not serve requests, or the client violated the protocol")]
+  70  the cluster did not start, or the client violated the protocol")]
 pub(crate) struct TargetCheckArgs {
     /// Path of a target.toml or its directory, or a name from `ordeal list`
     #[arg(value_name = "NAME|PATH")]
@@ -93,7 +93,7 @@ pub(crate) struct TargetCheckArgs {
     /// Set an option of the target; repeatable
     #[arg(long = "option", value_name = "NAME=VALUE", value_parser = option)]
     pub(crate) options: Vec<(String, String)>,
-    /// Number of nodes to start [default: the target's minimum]
+    /// Number of nodes to start [default: as in a run]
     #[arg(long, value_name = "N")]
     pub(crate) nodes: Option<u32>,
     /// Keep the node logs and other files of the check in DIR/runs

@@ -37,12 +37,17 @@ pub(crate) enum RunError {
     #[error(transparent)]
     Client(#[from] ClientError),
     /// The cluster's one-time setup did not succeed in time.
-    #[error("cluster setup did not succeed within {within:?} of startup: {last}; see {logs}")]
+    #[error(
+        "cluster setup did not succeed within {within:?} of startup: {last}; see {logs}{}",
+        likely_cause(cause.as_deref())
+    )]
     NotSetUp {
         /// The time for which the run has waited.
         within: Duration,
         /// The error of the last attempt.
         last: String,
+        /// The likely cause and its fix, if one was found.
+        cause: Option<String>,
         /// The directory that holds the nodes' logs.
         logs: String,
     },
@@ -68,13 +73,16 @@ pub(crate) enum RunError {
     /// The cluster acknowledged no write within the startup timeout.
     #[error(
         "the cluster acknowledged no write within {within:?} of startup, before any fault was \
-         injected: {last}; check the client and the nodes' configuration, and see {logs}"
+         injected: {last}; check the client and the nodes' configuration, and see {logs}{}",
+        likely_cause(cause.as_deref())
     )]
     NeverServed {
         /// The time for which the run has waited.
         within: Duration,
         /// The error of the last attempt.
         last: String,
+        /// The likely cause and its fix, if one was found.
+        cause: Option<String>,
         /// The directory that holds the nodes' logs.
         logs: String,
     },
@@ -100,6 +108,11 @@ pub(crate) enum RunError {
     /// An async task of the harness panicked.
     #[error("a task of the harness failed: {0}")]
     Task(#[from] tokio::task::JoinError),
+}
+
+/// Formats the `cause` of a failed start as a further line, if there is one.
+fn likely_cause(cause: Option<&str>) -> String {
+    cause.map_or_else(String::new, |cause| format!("\nlikely cause: {cause}"))
 }
 
 /// The first sign that a command, status or assertion of the target does not work as its

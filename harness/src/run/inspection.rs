@@ -1,140 +1,101 @@
-//! Tests that a target's client follows the protocol. It starts one cluster, runs each operation
-//! once, and then repeats the writes over connections that break.
+//! Tests that a target's description and client fit its system, on one cluster.
+//!
+//! The client's tests come first: each operation once, and then each write over connections that
+//! break. The cluster's tests rely on that client. They read at every node, kill the leader, and
+//! restart all nodes.
 
-mod attempt;
+// The tests.
 mod broken;
-mod contradiction;
+mod crashes;
 mod declared;
 mod events;
+mod examples;
+mod serving;
+mod staleness;
+mod storage;
+
+// Their tools and results.
+mod attempt;
+mod contradiction;
+mod outlook;
 mod relay;
+mod requests;
+mod result;
+mod session;
+mod stray_files;
+mod subject;
 
 pub(crate) use declared::schedule_declared;
+pub(crate) use outlook::Outlook;
+pub(crate) use result::{Grade, InspectionResult};
 
+use super::disk_use::DiskUseMeter;
 use super::error::RunError;
 use super::recording::Recordings;
+use super::restart_requests::RestartRequests;
 use super::runner::Runner;
 use super::setting::RunSetting;
-use crate::plan::ResolvedPlan;
-use crate::target::parts::Status;
-use crate::target::{Client, ClientError, Reply, RequestContext, Target};
-use ordeal_checker::history::Outcome;
+use crate::plan::{Plan, ResolvedPlan};
+use crate::target::system::Description;
+use broken::Recipient;
+use crashes::{Crashes, Setback};
+use examples::Examples;
+use ordeal_checker::render::counted;
 use ordeal_nemesis::Node;
-use ordeal_workloads::internal::is_on_lists;
-use ordeal_workloads::mix::RequestSettings;
-use ordeal_workloads::workload::Workload;
-use ordeal_workloads::{Request, WorkloadName};
-use serde_json::Value;
-use std::net::SocketAddr;
-use std::time::Duration;
-use tokio::time::timeout;
+use outlook::Observations;
+use requests::Marker;
+use result::Report;
+use serving::Members;
+use staleness::{READS, StaleRead};
+use std::time::{Duration, SystemTime};
+use storage::{Storage, Survival};
+use subject::Subject;
 
-/// The timeout of a request to a cluster without faults, unless the target sets a longer one.
-const TIMEOUT_MIN: Duration = Duration::from_secs(5);
-/// The number of workers for which example requests are generated.
-const WORKERS: u32 = 1;
+/// The longest time for which the test of broken connections lets a node catch up before a read.
+const READ_DELAY_MAX: Duration = Duration::from_secs(1);
 
-/// The result of one test of the client.
-pub(crate) struct InspectionResult {
-    /// The name of the test.
-    pub(crate) name: String,
-    /// The observed behavior, or a description of the error.
-    pub(crate) result: Result<String, String>,
-}
-
-/// The node to which the tests send their requests, and the settings of those requests.
-#[derive(Clone, Copy)]
-struct Recipient {
-    node: SocketAddr,
-    has_cas: bool,
-    settings: RequestSettings,
-    timeout: Duration,
-}
-
-/// A request whose result is known.
-struct Example {
-    request: Request,
-    context: RequestContext,
-    expected: Value,
-}
-
-/// Starts the cluster and tests its client, passing each result to `report` as soon as it is known.
+/// Starts the cluster and tests it, passing each result to `report` as soon as it is known. Returns
+/// the coverage of `default_run`, if there is one.
 ///
 /// # Errors
-/// If the cluster does not start serving, or a client cannot be created.
+/// If the cluster does not start serving, a node exits, or a client cannot be created.
 pub(crate) async fn inspect(
-    ResolvedPlan { plan, .. }: ResolvedPlan,
+    ResolvedPlan { plan, backends }: ResolvedPlan,
+    default_run: Option<&Plan>,
     setting: &RunSetting,
-    report: &mut (dyn FnMut(InspectionResult) + Send),
-) -> Result<(), RunError> {
+    report: Report<'_>,
+) -> Result<Option<Outlook>, RunError> {
     let recordings = Recordings::start(&setting.directory, &plan)?;
-    let start = setting.clock.now();
-
-    let has_cas = plan.capabilities().has_cas;
-    let has_leader = plan.cluster.topology().has_leader;
-    let request_settings = plan.request_settings();
-    let timeout = TIMEOUT_MIN.max(plan.clients.op_timeout.0);
-    let has_declared_faults = !plan.faults.scheduled().is_empty();
-    let reports_events = !plan.reporting_nodes().is_empty();
-
-    let mut runner = Runner::start(plan, setting, &recordings)?;
+    let start = setting.clock.elapsed();
+    let mut runner = Runner::start(plan.clone(), setting, &recordings)?;
     if let Err(error) = runner.first_write().await {
         return Err(runner.abandon(error).await);
     }
-    let ms = setting.clock.now().0.saturating_sub(start.0) / 1_000_000;
+    let nodes = counted(plan.cluster.nodes, "node");
+    let ms = setting.clock.elapsed().saturating_sub(start).as_millis();
+    let detail = format!("the first write was acknowledged after {ms} ms, with {nodes}");
+    report(InspectionResult::passed("start", detail));
 
-    let recipient = Recipient {
-        node: runner.deployed().client_addresses[0],
-        has_cas,
-        settings: request_settings,
-        timeout,
+    let subject = Subject::new(&plan, setting, runner.deployed(), runner.deadline_clock());
+    let members = Members::examine(&subject).await?;
+    runner.check_no_exit()?;
+
+    let mut inspection = Inspection {
+        subject: &subject,
+        members,
+        report: &mut *report,
+        seen: Observations::default(),
     };
-    let network = runner.deployed().network.clone();
-    report(InspectionResult {
-        name: "start".to_owned(),
-        result: Ok(format!("the first write was acknowledged after {ms} ms")),
-    });
-
-    run_examples(&*setting.parts.target, recipient, report).await?;
-    let status = runner.deployed().nodes.tasks.cluster.status(Node(1));
-    report(status_result(
-        &*setting.parts.target,
-        has_leader,
-        status.as_ref(),
-    ));
-
-    // Breaking connections needs a network namespace in which a proxy can take the nodes'
-    // addresses.
-    if setting.site.has_private_namespaces() {
-        let target = setting.parts.target.clone();
-        broken::inspect(target, recipient, &*network, report).await?;
-    } else {
-        let (name, reason) = if setting.site.has_local_nodes() {
-            ("broken connections", "that needs namespaces")
-        } else {
-            ("broken connections, faults", "the cluster is external")
-        };
-        report(InspectionResult {
-            name: name.to_owned(),
-            result: Ok(format!("not tested, because {reason}")),
-        });
-    }
+    let is_working = inspection.test_all(&runner).await?;
+    let seen = Observations {
+        can_lose_power: backends.disk.is_some() && setting.site.has_private_namespaces(),
+        ..inspection.seen
+    };
+    drop(subject);
 
     // These faults exercise the commands that the target declares; see `schedule_declared`.
-    if has_declared_faults {
-        runner.await_members().await?;
-        let faults = runner.inject_without_workers().await?;
-        setting.declaration_error.check()?;
-        for fault in &faults {
-            report(declared::result(fault));
-        }
-        // Wait until all nodes serve again, so that the last one to be restarted has written the
-        // protocol events of its restart.
-        if reports_events {
-            runner.await_members().await?;
-        }
-    } else {
-        // The first node may have served everything, although another one failed to start.
-        runner.check_no_exit()?;
+    if is_working && !plan.faults.scheduled().is_empty() {
+        test_declared(&mut runner, &plan, report).await?;
     }
 
     let (plan, record) = runner.stop().await?;
@@ -142,170 +103,191 @@ pub(crate) async fn inspect(
         report(result);
     }
     recordings.finish(plan, record)?;
-    Ok(())
+    Ok(default_run.map(|run| Outlook::of(run, seen)))
 }
 
-/// Runs the example requests of every workload that the target supports.
-async fn run_examples(
-    target: &dyn Target,
-    recipient: Recipient,
-    report: &mut (dyn FnMut(InspectionResult) + Send),
-) -> Result<(), ClientError> {
-    let served = target.serves().into_iter();
-    let examples = served.flat_map(|name| examples(name, recipient.settings));
-    for example in examples.filter(|example| recipient.has_cas || example.request.f != "cas") {
-        let result = run_example(target, recipient, &example).await?;
-        let name = example.request.to_string();
-        report(InspectionResult { name, result });
+/// Injects the faults of `plan`, and reports each.
+async fn test_declared(
+    runner: &mut Runner<'_>,
+    plan: &Plan,
+    report: Report<'_>,
+) -> Result<(), RunError> {
+    runner.await_members().await?;
+    let faults = runner.inject_without_workers().await?;
+    runner.deployed().nodes.tasks.error.check()?;
+    for fault in &faults {
+        report(declared::result(fault));
+    }
+
+    // Wait until all nodes serve again, so that the last one to be restarted has written the
+    // protocol events of its restart.
+    if !plan.reporting_nodes().is_empty() {
+        runner.await_members().await?;
     }
     Ok(())
 }
 
-/// Describes what the nodes report about themselves. `status` is that of n1.
-fn status_result(
-    target: &dyn Target,
-    has_leader: bool,
-    status: Option<&Status>,
-) -> InspectionResult {
-    let leader = if !has_leader {
-        "the nodes are equals"
-    } else if target.tells_leader() {
-        "nodes report whether they are the leader"
-    } else {
-        "nodes do not report a leader; faults aimed at the leader use a substitute (set \
-         `has_leader = false` if there is none)"
-    };
+/// The tests of a running cluster, and what they have found so far.
+struct Inspection<'a> {
+    subject: &'a Subject<'a>,
+    members: Members,
+    report: Report<'a>,
+    seen: Observations,
+}
 
-    let fields = status
-        .map(declared::status_fields)
-        .filter(|fields| !fields.is_empty());
-    let fields = fields.map_or_else(String::new, |fields| {
-        format!("; n1 reports {}", fields.join(", "))
-    });
-    InspectionResult {
-        name: "status".to_owned(),
-        result: Ok(format!("{leader}{fields}")),
+impl<'a> Inspection<'a> {
+    /// Runs the tests of the client and of the cluster. Returns true if all nodes work afterward.
+    async fn test_all(&mut self, runner: &Runner<'_>) -> Result<bool, RunError> {
+        let subject = self.subject;
+        let meter = DiskUseMeter::default();
+        meter
+            .begin(subject.plan, subject.setting, subject.deployed)
+            .await;
+        let writes_began = SystemTime::now();
+
+        let examples = self.test_operations().await?;
+        self.test_status();
+        self.test_broken_connections(examples.stale_read).await?;
+        let marker = self.test_reads(&examples).await?;
+        runner.check_no_exit()?;
+
+        // A restart changes files too, so look for those of the writes first.
+        let so_far = meter.measure(subject.deployed).await.unwrap_or_default();
+        let outside = stray_files::changed_by(subject, &so_far.unused, writes_began);
+        let restart = self.test_crashes(marker.as_ref()).await;
+
+        let guarantees = &subject.plan.checks.guarantees;
+        let system = subject.plan.cluster.system.as_ref();
+        let storage = Storage {
+            persists_nothing: guarantees.persists_nothing(),
+            permits_loss: guarantees.loss_window.is_some(),
+            has_images: system.is_some_and(Description::has_images),
+            // A node that saves its data periodically may have done so only now.
+            disk_use: meter.measure(subject.deployed).await,
+            outside,
+        };
+        self.seen.uses_disks = storage
+            .disk_use
+            .as_ref()
+            .is_some_and(|disks| !disks.used.is_empty());
+
+        let (restart, survival) = match restart {
+            Ok(survival) => (storage.restart_result(survival), survival),
+            Err(Setback::NoRestart(result)) => (result, Survival::Unknown),
+            Err(Setback::Error(error)) => return Err(error),
+        };
+        let has_restarted = restart.grade != Grade::Wrong;
+        (self.report)(restart);
+        (self.report)(storage.disk_result(survival));
+        Ok(has_restarted && !self.members.are_broken())
     }
-}
 
-/// Returns the examples of the workload `name`.
-fn examples(name: WorkloadName, settings: RequestSettings) -> Vec<Example> {
-    let workload = name.build_with(WORKERS, settings);
-    let with_context = |(request, expected)| Example {
-        context: context_of(&*workload, &request),
-        request,
-        expected,
-    };
-    workload.examples().into_iter().map(with_context).collect()
-}
-
-/// Returns what a client must know about `request` besides its content, for a built-in workload.
-fn context_of(workload: &dyn Workload, request: &Request) -> RequestContext {
-    let is_mix = false;
-    RequestContext {
-        is_custom: false,
-        is_final: false,
-        is_pinned: false,
-        process: 0,
-        is_on_lists: is_on_lists(workload, is_mix, request),
-    }
-}
-
-/// Runs `example` and checks its result. The inner result is that of the test. The outer error
-/// means that a client could not be created.
-async fn run_example(
-    target: &dyn Target,
-    Recipient { node, timeout, .. }: Recipient,
-    example: &Example,
-) -> Result<Result<String, String>, ClientError> {
-    let Example {
-        request, expected, ..
-    } = example;
-    let mut client = target.connect(node, timeout).await?;
-    client.set_context(example.context);
-    let outcome = invoke_within(&mut *client, request, timeout).await.outcome;
-    // A target reports a client's violation of the protocol when the next client is created, so
-    // create one just to get that error.
-    target.connect(node, timeout).await?;
-
-    Ok(if is_correct(request, &outcome, expected) {
-        Ok(match outcome {
-            Outcome::Ok(Value::Null) if !request.is_read() => "ok".to_owned(),
-            other => describe(&other),
-        })
-    } else {
-        Err(format!(
-            "got {}, expected {}",
-            describe(&outcome),
-            describe(&Outcome::Ok(expected.clone()))
-        ))
-    })
-}
-
-/// Invokes `request` on a client whose own timeout is `within`. Waits 50% longer, so that the
-/// client can report the timeout itself.
-async fn invoke_within(client: &mut dyn Client, request: &Request, within: Duration) -> Reply {
-    let reply = timeout(within.mul_f64(1.5), client.invoke_request(request)).await;
-    let late = |_| Reply::info("TIMEOUT", format!("no response within {within:?}"));
-    reply.unwrap_or_else(late)
-}
-
-/// Returns true if `outcome` is a correct response to `request`. A mismatched compare-and-set may
-/// also fail: it had no effect, and not every system compares with a linearizable read.
-fn is_correct(request: &Request, outcome: &Outcome<Value>, expected: &Value) -> bool {
-    match outcome {
-        Outcome::Ok(result) => is_expected(result, expected),
-        Outcome::Fail(_) => request.f == "cas" && *expected == false,
-        Outcome::Info(_) => false,
-    }
-}
-
-/// Returns true if `result` matches `expected`. A list may have additional elements, `"*"`
-/// matches any value except null, and `{"without": 8}` any list that lacks 8.
-fn is_expected(result: &Value, expected: &Value) -> bool {
-    match (result, expected) {
-        (result, Value::String(any)) if any == "*" => !result.is_null(),
-        (Value::Array(all), Value::Array(expected)) => {
-            let is_listed = |wanted| all.iter().any(|element| is_expected(element, wanted));
-            expected.iter().all(is_listed)
+    /// Runs the examples of every workload that the target supports.
+    async fn test_operations(&mut self) -> Result<Examples<'a>, RunError> {
+        let subject = self.subject;
+        let mut examples = Examples::new(subject, self.members.writer(subject));
+        for workload in subject.setting.parts.target.serves() {
+            let results = examples.run(workload).await?;
+            results.into_iter().for_each(&mut self.report);
         }
-        (Value::Array(all), Value::Object(_)) if expected.get("without").is_some() => {
-            !all.contains(&expected["without"])
+        self.seen.knows_responders = !examples.has_unknown_responder;
+        Ok(examples)
+    }
+
+    /// Describes what the nodes report about themselves.
+    fn test_status(&mut self) {
+        let subject = self.subject;
+        let topology = subject.plan.cluster.topology();
+        let leader = subject.leader();
+        self.seen.has_seen_leader = leader.is_some() || topology.sharding.is_some();
+
+        let mut detail = match (leader, topology.primary) {
+            (Some(leader), _) => format!("{leader} is the leader"),
+            _ if !topology.has_leader => "the nodes are equals".to_owned(),
+            _ if topology.sharding.is_some() => "each group has its own leader".to_owned(),
+            (None, Some(primary)) => format!("{primary} is the fixed primary"),
+            (None, None) => {
+                "no node reports that it leads; set `has_leader = false` if none does".to_owned()
+            }
+        };
+        let status = subject.view().status(Node(1));
+        let fields = status
+            .as_ref()
+            .map(declared::status_fields)
+            .unwrap_or_default();
+        if !fields.is_empty() {
+            detail = format!("{detail}; n1 reports {}", fields.join(", "));
         }
-        _ => result == expected,
-    }
-}
-
-fn describe(outcome: &Outcome<Value>) -> String {
-    match outcome {
-        Outcome::Ok(Value::Array(all)) if all.len() > 3 => format!("{} elements", all.len()),
-        Outcome::Ok(result) => result.to_string(),
-        Outcome::Fail(error) => format!("fail ({})", error.0),
-        Outcome::Info(error) => format!("info ({})", error.0),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use ordeal_workloads::Key;
-    use serde_json::json;
-
-    #[test]
-    fn removed_element_must_be_absent() {
-        let expected = json!({"without": 8});
-        assert!(is_expected(&json!([6, 7]), &expected));
-        assert!(!is_expected(&json!([6, 8]), &expected));
+        (self.report)(InspectionResult::passed("status", detail));
     }
 
-    #[test]
-    fn only_a_mismatched_cas_may_fail() {
-        let [cas, release] = ["cas", "release"].map(|f| Request::of(f, Key(1), json!([1, 2])));
-        let fail = Reply::fail("FAIL", "no");
-        let info = Reply::info("INFO", "late");
-        assert!(is_correct(&cas, &fail.outcome, &json!(false)));
-        assert!(!is_correct(&cas, &fail.outcome, &json!(true)));
-        assert!(!is_correct(&cas, &info.outcome, &json!(false)));
-        assert!(!is_correct(&release, &fail.outcome, &json!(false)));
+    async fn test_broken_connections(&mut self, stale: Option<StaleRead>) -> Result<(), RunError> {
+        let Subject { plan, setting, .. } = self.subject;
+
+        // The proxy that breaks connections takes the nodes' addresses in a namespace of its own.
+        if !setting.site.has_private_namespaces() {
+            let (name, reason) = if setting.site.has_local_nodes() {
+                ("broken connections", "that needs namespaces")
+            } else {
+                ("broken connections, faults", "the cluster is external")
+            };
+            (self.report)(InspectionResult::not_tested(name, reason));
+            return Ok(());
+        }
+
+        let lag = stale.map_or(Duration::ZERO, |stale| stale.delay);
+        let recipient = Recipient {
+            node: self.subject.address(self.members.writer(self.subject)),
+            has_cas: plan.capabilities().has_cas,
+            settings: plan.request_settings(),
+            timeout: self.subject.timeout(),
+            read_delay: READ_DELAY_MAX.min(2 * lag),
+        };
+        let target = setting.parts.target.clone();
+        let network = &*self.subject.deployed.network;
+        Ok(broken::inspect(target, recipient, network, self.report).await?)
+    }
+
+    /// Tests that reads at every node are fresh. Returns a write that reads have shown.
+    async fn test_reads(&mut self, examples: &Examples<'_>) -> Result<Option<Marker>, RunError> {
+        if examples.has_wrong_read {
+            (self.report)(InspectionResult::not_tested(READS, "a read above is wrong"));
+            return Ok(None);
+        }
+
+        let reads = self.members.read_everywhere(self.subject).await?;
+        let stale = reads.as_ref().and_then(|reads| reads.stale);
+        let permits_stale_reads = self.subject.plan.checks.guarantees.needs_convergence();
+        (self.report)(match stale.or(examples.stale_read) {
+            Some(stale) => stale.result(permits_stale_reads),
+            None if reads.is_none() => {
+                InspectionResult::not_tested(READS, "no write could be read back at each node")
+            }
+            None if self.members.are_broken() => {
+                InspectionResult::not_tested(READS, "not every node works")
+            }
+            None => InspectionResult::passed(READS, "no node missed an acknowledged write"),
+        });
+        Ok(reads.map(|reads| reads.marker))
+    }
+
+    /// Tests the failover, which completes the test of the nodes, and then restarts all nodes.
+    async fn test_crashes(&mut self, marker: Option<&Marker>) -> Result<Survival, Setback> {
+        let subject = self.subject;
+        if let Some(requests) = RestartRequests::of(subject.plan, &subject.setting.directory) {
+            subject.view().revival.allow(requests);
+        }
+
+        let failover = Crashes::new(subject, &mut self.members)
+            .test_failover()
+            .await;
+        (self.report)(self.members.result());
+        let failover = failover?;
+        self.seen.has_failed_over = failover.grade == Grade::Passed;
+        (self.report)(failover);
+
+        Crashes::new(subject, &mut self.members)
+            .test_restart(marker)
+            .await
     }
 }

@@ -32,6 +32,7 @@ mod prompt;
 mod shard_probe;
 
 use super::audit::Audit;
+use super::deadline_clock::LoadAwareClock;
 use super::deployed_cluster::DeployedCluster;
 use super::error::RunError;
 use super::loaded_files::LoadedFiles;
@@ -285,6 +286,11 @@ impl<'a> Runner<'a> {
     /// Returns the cluster under test.
     pub(super) fn deployed(&self) -> &DeployedCluster {
         &self.run.deployed
+    }
+
+    /// Returns the clock for timeouts that count against the cluster.
+    pub(super) fn deadline_clock(&self) -> &LoadAwareClock {
+        &self.run.deadline_clock
     }
 
     /// Returns an error if a node has exited.

@@ -1,5 +1,5 @@
-//! `ordeal target check`: it detects clients that misreport broken connections, and leaks nothing
-//! however it exits.
+//! `ordeal target check`: it tells a wrong description or client from a system that promises less,
+//! explains a failed start, and leaks nothing however it exits.
 
 use crate::leaks::{processes_of, send};
 use crate::own_target::StarterTarget;
@@ -14,6 +14,17 @@ use std::path::PathBuf;
 use std::process::Command;
 
 tests! {
+    local_reads_are_named_and_accepted_once_declared: Cluster(6),
+    early_acknowledgement_is_not_blamed_on_the_client: Cluster(3),
+    write_that_never_arrives_is_wrong: Cluster(6),
+    nodes_that_never_serve_are_wrong: Cluster(5),
+    followers_that_refuse_requests_pass_by_voting: Cluster(8),
+    fixed_primary_is_a_weaker_promise: Cluster(5),
+    data_outside_the_disk_is_named: Cluster(3),
+    empty_restart_is_accepted_once_declared: Cluster(5),
+    node_that_cannot_restart_is_wrong: Cluster(2),
+    failed_start_names_its_cause: Cluster(5),
+    bundled_node_passes_every_cluster_test: Cluster(8),
     faulty_clients_that_use_peers_are_detected: Cluster(8),
     false_failure_is_detected_for_every_operation: Slow("a second check of etcd"),
     client_that_backs_off_is_still_tested: Cluster(4),
@@ -37,6 +48,268 @@ fn was_run(text: &str, label: &str) -> bool {
 fn line<'a>(text: &'a str, label: &str) -> &'a str {
     let line = text.lines().find(|line| line.contains(label));
     line.unwrap_or_else(|| panic!("no {label:?} in {text}"))
+}
+
+/// Returns the mark and the detail of the test `name`.
+#[track_caller]
+fn result<'a>(text: &'a str, name: &str) -> (&'a str, &'a str) {
+    let found = text.lines().find_map(|line| {
+        let (mark, rest) = line.split_once("  ")?;
+        let detail = rest.trim_start().strip_prefix(name)?.strip_prefix("  ")?;
+        Some((mark, detail.trim_start()))
+    });
+    found.unwrap_or_else(|| panic!("no test {name:?} in {text}"))
+}
+
+/// Asserts the mark of each test in `expected`.
+#[track_caller]
+fn assert_marks(text: &str, expected: &[(&str, &str)]) {
+    for (name, mark) in expected {
+        assert_eq!(result(text, name).0, *mark, "{name}: {text}");
+    }
+}
+
+/// Returns a starter whose check is short: it has no `cas`, and soon gives up on a node.
+fn impatient_starter() -> StarterTarget {
+    let starter = StarterTarget::new();
+    starter.declare("timeouts = { restart = '1s', election = '1s' }");
+    starter.change(
+        "target.toml",
+        "protocol = 2",
+        "protocol = 2\nunsupported = ['cas']",
+    );
+    starter
+}
+
+/// A server for the starter's client. The running node with the lowest number leads, and commits a
+/// write on a majority. The others refuse all requests. With `SEALED`, n1 is the only member.
+const QUORUM_SERVER: &str = r#"
+import http.client, os, sys
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+SEALED = False
+me, nodes = int(sys.argv[1]), sys.argv[3].split(",")
+members = nodes[:1] if SEALED else nodes
+
+def accepts(node, path, body):
+    try:
+        connection = http.client.HTTPConnection(node, timeout=5)
+        connection.request("POST", path, body)
+        return connection.getresponse().status == 200
+    except (OSError, http.client.HTTPException):
+        return False
+
+class Handler(BaseHTTPRequestHandler):
+    def answer(self):
+        size = int(self.headers["Content-Length"] or 0)
+        body, file = self.rfile.read(size), sys.argv[2] + self.path
+        if len(body) < size:
+            return 400, b""
+        if self.command == "POST":
+            if body:
+                open(file, "wb").write(body)
+            return 200, b""
+        if me > len(members) or any(accepts(node, "/", b"") for node in nodes[:me - 1]):
+            return 503, b""
+        if self.command == "GET":
+            return (200, open(file, "rb").read()) if os.path.exists(file) else (404, b"")
+        votes = sum(accepts(node, self.path, body) for node in members)
+        return 200 if 2 * votes > len(members) else 504, b""
+
+    def do_GET(self):
+        status, body = self.answer()
+        self.send_response(status)
+        self.send_header("Content-Length", str(len(body)))
+        self.end_headers()
+        self.wfile.write(body)
+
+    do_PUT = do_POST = do_GET
+
+ThreadingHTTPServer(("0.0.0.0", 8080), Handler).serve_forever()
+"#;
+
+fn quorum_starter() -> StarterTarget {
+    let starter = impatient_starter();
+    fs::write(starter.path().join("server.py"), QUORUM_SERVER).unwrap();
+    starter.change("target.toml", "failover = false", "");
+    starter
+}
+
+fn local_reads_are_named_and_accepted_once_declared() {
+    let starter = StarterTarget::new();
+    starter.change("server.py", "time.sleep(0.02)", "time.sleep(0.5)");
+    let text = starter.checked(&[], 0);
+    assert!(result(&text, "start").1.contains("3 nodes"), "{text}");
+    assert_marks(
+        &text,
+        &[("register", "ok"), ("reads", "WEAK"), ("nodes", "ok")],
+    );
+    assert_contains(
+        &text,
+        &["local copy", "add: `guarantees.reads = \"local\"`"],
+    );
+
+    starter.declare("guarantees.reads = 'local'");
+    let text = starter.checked(&[], 0);
+    assert_marks(&text, &[("reads", "ok"), ("restart", "ok"), ("disk", "ok")]);
+    assert!(!text.contains("WEAK"), "{text}");
+}
+
+fn early_acknowledgement_is_not_blamed_on_the_client() {
+    let starter = impatient_starter();
+    let late = "threading.Timer(0.2, apply, [[key, value]]).start()";
+    starter.change("server.py", "apply([key, value])", late);
+    let text = starter.checked(&["--nodes", "1"], 0);
+    assert_marks(&text, &[("register", "ok"), ("reads", "WEAK")]);
+    assert_contains(&text, &["the leader acknowledges a write before"]);
+}
+
+fn write_that_never_arrives_is_wrong() {
+    // The client reads another key than it writes.
+    let starter = impatient_starter();
+    starter.change(
+        "client.py",
+        "f\"/{request.key}\"",
+        "f\"/{method}{request.key}\"",
+    );
+    let text = starter.checked(&["--nodes", "1"], 1);
+    assert!(
+        line(&text, "got null, expected 3").starts_with("WRONG"),
+        "{text}"
+    );
+    assert!(!text.contains("guarantees.reads"), "{text}");
+
+    // Each node is a cluster of its own, which no weaker promise excuses.
+    let starter = impatient_starter();
+    starter.declare("guarantees.reads = 'local'");
+    starter.change("server.py", "is_primary = me == 1", "is_primary = True");
+    starter.change("server.py", "in nodes[1:]:", "in []:");
+    let text = starter.checked(&["--nodes", "2"], 1);
+    assert_marks(&text, &[("register", "ok"), ("nodes", "WRONG")]);
+    assert!(
+        result(&text, "nodes").1.starts_with("n2 never returned"),
+        "{text}"
+    );
+}
+
+fn nodes_that_never_serve_are_wrong() {
+    let starter = quorum_starter();
+    starter.change("server.py", "SEALED = False", "SEALED = True");
+    let text = starter.checked(&[], 1);
+    assert_marks(
+        &text,
+        &[
+            ("register", "ok"),
+            ("nodes", "WRONG"),
+            ("failover", "WRONG"),
+        ],
+    );
+    assert_contains(&text, &["n2 and n3 never served", "`after_start`"]);
+}
+
+fn followers_that_refuse_requests_pass_by_voting() {
+    // With five nodes, the failover alone does not need every follower.
+    let text = quorum_starter().checked(&["--nodes", "5"], 0);
+    assert_marks(
+        &text,
+        &[("nodes", "ok"), ("failover", "ok"), ("restart", "ok")],
+    );
+    assert_contains(&text, &["n2, n3, n4 and n5 vote"]);
+}
+
+fn fixed_primary_is_a_weaker_promise() {
+    let starter = impatient_starter();
+    starter.change("target.toml", "failover = false", "");
+    let text = starter.checked(&["--option", "reads=primary"], 0);
+    assert_marks(
+        &text,
+        &[("nodes", "ok"), ("failover", "WEAK"), ("restart", "ok")],
+    );
+    assert_contains(&text, &["add: `failover = false`"]);
+}
+
+fn data_outside_the_disk_is_named() {
+    let starter = impatient_starter();
+    starter.change("server.py", "os.path.join(data, \"log\")", "\"wal\"");
+    let text = starter.checked(&["--nodes", "1"], 1);
+    assert_marks(&text, &[("restart", "ok"), ("disk", "WRONG")]);
+    assert_contains(&text, &["write to {home}/wal,", "`workdir = \"{data}\"`"]);
+}
+
+fn empty_restart_is_accepted_once_declared() {
+    let starter = impatient_starter();
+    starter.change("server.py", "os.path.join(data, \"log\")", "os.devnull");
+    starter.change("server.py", "os.fsync(file.fileno())", "");
+    starter.change("server.py", "if os.path.exists(path):", "if False:");
+    let text = starter.checked(&["--nodes", "1"], 0);
+    assert_marks(&text, &[("restart", "WEAK"), ("disk", "WEAK")]);
+    assert_contains(&text, &["add: `guarantees.persistence = \"none\"`"]);
+    let (_, untested) = text.split_once("It will not test").unwrap();
+    assert!(untested.contains("losses"), "{text}");
+
+    starter.declare("guarantees.persistence = 'none'");
+    let text = starter.checked(&["--nodes", "1"], 0);
+    assert_marks(&text, &[("restart", "ok"), ("disk", "skip")]);
+}
+
+fn node_that_cannot_restart_is_wrong() {
+    let starter = impatient_starter();
+    let exists = "if os.path.exists(path):";
+    let refusal = format!("{exists}\n        sys.exit('already initialized')");
+    starter.change("server.py", exists, &refusal);
+    let text = starter.checked(&["--nodes", "1"], 1);
+    let (mark, detail) = result(&text, "restart");
+    assert!(
+        mark == "WRONG" && detail.contains("already initialized"),
+        "{text}"
+    );
+}
+
+fn failed_start_names_its_cause() {
+    let listen = "(ip, int(port))";
+    let cases = [
+        (
+            listen,
+            "('127.0.0.1', int(port))",
+            ["only on 127.0.0.1:8080", "`{ip}`"],
+        ),
+        (listen, "(ip, 9090)", ["port 9090", "says 8080"]),
+        (
+            "if not is_primary:",
+            "if len(nodes) < 3: return self.answer(503)\n        if 0:",
+            ["only 1 node", "`min_nodes = 3`"],
+        ),
+    ];
+    let explain = |(from, to, expected): (&str, &str, [&str; 2])| {
+        let starter = StarterTarget::new();
+        starter.declare("timeouts.startup = '2s'");
+        starter.change("server.py", from, to);
+        let checked = starter.checked(&["--nodes", "1"], 70);
+        let run = stderr(
+            &starter
+                .0
+                .exits("run --target ./kv --nodes 1 --nemesis none", 70),
+        );
+        for text in [checked, run] {
+            assert_contains(line(&text, "likely cause"), &expected);
+        }
+    };
+    std::thread::scope(|scope| {
+        for case in cases {
+            scope.spawn(move || explain(case));
+        }
+    });
+}
+
+fn bundled_node_passes_every_cluster_test() {
+    let results = Results::new();
+    let mut check = results.ordeal("target check raft");
+    let text = stderr(&check.env("TMPDIR", results.path()).exits(0));
+    let tests = ["nodes", "reads", "failover", "restart", "disk"];
+    assert_marks(&text, &tests.map(|name| (name, "ok")));
+    assert!(
+        result(&text, "failover").1.contains("the leader n"),
+        "{text}"
+    );
 }
 
 fn faulty_clients_that_use_peers_are_detected() {
@@ -68,7 +341,7 @@ fn faulty_clients_that_use_peers_are_detected() {
     let words = "for word in \"early\", \"late\":\n    print(word, \"words\", file=sys.stderr)\n";
     let from = "for line in sys.stdin:";
     starter.change("client.py", from, &format!("{words}sys.exit(3)\n{from}"));
-    let text = starter.checked(&[], 70);
+    let text = starter.checked(&["--nodes", "1"], 70);
     assert!(text.contains("clients.log"), "{text}");
     assert!(text.contains("\n  early words\n  late words\n"), "{text}");
     assert_eq!(starter.left().len(), 3, "{text}");
@@ -247,7 +520,7 @@ fn interrupted_check_leaks_nothing_after_clean() {
         (Signal::SIGTERM, Some(143)),
         (Signal::SIGKILL, None),
     ] {
-        let mut child = starter.check().start();
+        let mut child = starter.check().args(["--nodes", "1"]).start();
         let is_asleep =
             |dir: &PathBuf| has_text(dir.join("runs/latest/nodes/n1/log.txt"), "asleep");
         wait_until("the node", || starter.left().iter().any(is_asleep));

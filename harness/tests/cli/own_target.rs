@@ -268,7 +268,7 @@ fn check_detects_faulty_clients_and_keeps_only_their_logs() {
 fn check_client((from, to, exit_code, value): (&str, &str, i32, &str)) -> Option<String> {
     let starter = StarterTarget::with_plain_client();
     starter.change("client.py", from, to);
-    let message = starter.checked(&[], exit_code);
+    let message = starter.checked(&["--nodes", "1"], exit_code);
     assert!(message.contains(value), "{to}: {message}");
     // Clients run from the check's temporary directory, which is next to the target.
     let left = processes_of(starter.0.path());

@@ -95,3 +95,34 @@ fn log_tail(directory: &Path, log: &str) -> Option<String> {
         excerpt => format!("last lines of {log}:\n  {}", excerpt.replace('\n', "\n  ")),
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::fs;
+
+    #[test]
+    fn errors_select_the_relevant_logs() {
+        let silent = RunError::NeverServed {
+            within: std::time::Duration::ZERO,
+            last: String::new(),
+            cause: None,
+            logs: String::new(),
+        };
+        let all = "clients.log commands.log nodes/n1/log.txt nodes/n2/log.txt";
+        assert_eq!(relevant_logs(&silent, 2).join(" "), all);
+        assert!(relevant_logs(&RunError::InterruptedEarly, 2).is_empty());
+    }
+
+    #[test]
+    fn log_tail_quotes_the_last_lines() {
+        let directory = tempfile::tempdir().unwrap();
+        let directory = directory.path();
+        let lines: Vec<String> = (0..100).map(|line| format!("line {line}")).collect();
+        fs::write(directory.join("log.txt"), lines.join("\n")).unwrap();
+        fs::write(directory.join("clients.log"), "").unwrap();
+        let tails = ["log.txt", "clients.log"].map(|log| log_tail(directory, log).unwrap());
+        insta::assert_snapshot!(tails.join("\n"));
+        assert_eq!(log_tail(directory, "absent"), None);
+    }
+}

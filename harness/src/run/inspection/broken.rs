@@ -17,7 +17,8 @@ use super::attempt::{Attempt, DisruptedWrite};
 use super::relay::{
     BrokenConnection, Direction, Disruption, Relay, listeners, listening_addresses,
 };
-use super::{InspectionResult, Recipient, WORKERS, context_of, invoke_within};
+use super::requests::{WORKERS, context_of, invoke_within, pinned};
+use super::result::{InspectionResult, Report};
 use crate::run::namespace::spawn_inside;
 use crate::target::{ClientError, RequestContext, Target};
 use ordeal_checker::history::Outcome;
@@ -46,6 +47,17 @@ const PARTS_MAX: usize = 32;
 /// The pause before another write, if one has failed before its disruption.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
+/// The node to which the test sends its requests, and the settings of those requests.
+#[derive(Clone, Copy)]
+pub(super) struct Recipient {
+    pub(super) node: SocketAddr,
+    pub(super) has_cas: bool,
+    pub(super) settings: RequestSettings,
+    pub(super) timeout: Duration,
+    /// The time after a write from which the node's reads are expected to reflect it.
+    pub(super) read_delay: Duration,
+}
+
 /// Breaks the connections of clients of `recipient`, and passes the results to `report`.
 ///
 /// # Errors
@@ -54,7 +66,7 @@ pub(super) async fn inspect(
     target: Arc<dyn Target>,
     recipient: Recipient,
     network: &dyn Network,
-    report: &mut (dyn FnMut(InspectionResult) + Send),
+    report: Report<'_>,
 ) -> Result<(), ClientError> {
     let client_namespace = Namespace::with_all_addresses()?;
     let nodes = listening_addresses(network)?;
@@ -65,6 +77,7 @@ pub(super) async fn inspect(
         target,
         node: recipient.node,
         timeout: recipient.timeout,
+        read_delay: recipient.read_delay,
         outside: Handle::current(),
         writes: 0,
         context: RequestContext::default(),
@@ -107,7 +120,9 @@ impl DisruptedOperation {
                 let name = write.request.operation();
                 let is_served = has_cas || write.request.f != "cas";
                 if is_served && names.insert(name.clone()) {
-                    let context = context_of(&*load, &write.request);
+                    // After each broken connection, a built-in client would try another node, which
+                    // may refuse the write or lag behind.
+                    let context = pinned(context_of(&*load, &write.request));
                     let load = load.clone();
                     all.push(DisruptedOperation {
                         name,
@@ -127,6 +142,7 @@ struct DisruptedClients {
     target: Arc<dyn Target>,
     node: SocketAddr,
     timeout: Duration,
+    read_delay: Duration,
     /// A runtime outside that namespace, from which the nodes are reachable directly.
     outside: Handle,
     /// The number of writes so far. It gives each write its own keys and values.
@@ -145,7 +161,7 @@ impl DisruptedClients {
     ) -> Result<(), ClientError> {
         let send = |name: String, result| {
             // The receiver lives until this function returns.
-            let _ = report.send(InspectionResult { name, result });
+            let _ = report.send(InspectionResult::of(name, result));
         };
         send(
             "connection refused".into(),
@@ -360,6 +376,7 @@ impl DisruptedClients {
         write: &ObservableWrite,
         before: Option<Vec<Value>>,
     ) -> Result<Option<bool>, ClientError> {
+        sleep(self.read_delay).await;
         let after = self.undisturbed(std::slice::from_ref(&write.after)).await?;
         let states = before.zip(after);
         Ok(states.and_then(|(before, after)| write.has_happened(&before, &after[0])))

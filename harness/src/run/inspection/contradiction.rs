@@ -80,7 +80,7 @@ impl Contradiction {
 
 #[cfg(test)]
 mod tests {
-    use super::super::WORKERS;
+    use super::super::requests::WORKERS;
     use super::*;
     use Contradiction::{FalseFail, FalseOk, Retried, Unacknowledged, WrongElement};
     use ordeal_workloads::WorkloadName;

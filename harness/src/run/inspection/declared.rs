@@ -1,11 +1,9 @@
 //! Tests the commands that a target declares in its `target.toml`, such as admin operations and
 //! custom faults, by injecting a fault that uses each of them once.
 
-use super::InspectionResult;
+use super::result::InspectionResult;
 use crate::plan::{Faults, Plan};
 use crate::target::parts::Status;
-use ordeal_nemesis::{FaultClass, Node};
-
 use ordeal_nemesis::internal::{FaultEffect, FaultReport};
 use ordeal_nemesis::planner::internal::{Burst, declared_bursts, sequence};
 
@@ -17,14 +15,11 @@ const REMOVAL_SEED: u64 = 1;
 /// The duration of the crash of a group, and of the rest after it.
 const CRASH_MS: u64 = 100;
 const REST_MS: u64 = 500;
-/// The duration of a node's crash that should cause an election, and of the rest after it.
-const FAILOVER_MS: u64 = 2000;
 
 /// Replaces the faults of `plan` by the following ones, in sequence. An external cluster gets none.
 ///
 /// - One fault for each admin operation, custom fault and upgrade step.
 /// - A crash of each whole group that has a `recover` command, which only such a crash runs.
-/// - A crash of each node that reports protocol events, so that elections and restarts occur.
 pub(crate) fn schedule_declared(plan: &mut Plan) {
     if !plan.capabilities().needs_sandbox {
         return;
@@ -43,38 +38,22 @@ pub(crate) fn schedule_declared(plan: &mut Plan) {
         bursts.push(Burst::single(crash, CRASH_MS, REST_MS));
     }
 
-    let can_crash = |node: &Node| {
-        let unsupported = || {
-            plan.cluster
-                .unsupported_in(&model.topology.role_of(*node).group)
-        };
-        node.0 <= model.topology.count() && !unsupported().contains(&FaultClass::Kill)
-    };
-    for node in plan.reporting_nodes().into_iter().filter(can_crash) {
-        let crash = model
-            .parse(&format!("kill {node}"))
-            .expect("the node exists");
-        bursts.push(Burst::single(crash, FAILOVER_MS, REST_MS));
-    }
-
     plan.faults = Faults::Schedule(sequence(bursts, TIME_MS));
     plan.phases.time = crate::config::span::Span::from_millis(TIME_MS);
 }
 
 /// Returns the test result of a fault that [`schedule_declared`] has planned.
 pub(super) fn result(report: &FaultReport) -> InspectionResult {
-    InspectionResult {
-        name: report.planned.fault.to_string(),
-        result: match &report.effect {
-            FaultEffect::Installed(confirmation) if report.healed => Ok(confirmation.to_string()),
-            // The node was already in the requested state. For example, no client writes during
-            // these faults, so a periodic snapshot can leave nothing for a requested one to do.
-            FaultEffect::NoEffect(reason) if report.was_needless => {
-                Ok(format!("accepted but not confirmed, because {reason}"))
-            }
-            other => Err(other.to_string()),
-        },
-    }
+    let result = match &report.effect {
+        FaultEffect::Installed(confirmation) if report.healed => Ok(confirmation.to_string()),
+        // The node was already in the requested state. For example, no client writes during these
+        // faults, so a periodic snapshot can leave nothing for a requested one to do.
+        FaultEffect::NoEffect(reason) if report.was_needless => {
+            Ok(format!("accepted but not confirmed, because {reason}"))
+        }
+        other => Err(other.to_string()),
+    };
+    InspectionResult::of(report.planned.fault.to_string(), result)
 }
 
 /// Lists the optional fields of `status`.

@@ -4,7 +4,7 @@
 //! The run has already checked the events against Raft's invariants. This module turns the result,
 //! the `trace` finding, into advice for the author of the target.
 
-use super::InspectionResult;
+use super::result::InspectionResult;
 use crate::finding::anomaly_kind::AnomalyKind;
 use crate::finding::facts::{TraceGap, TraceViolation};
 use ordeal_checker::finding::Finding;
@@ -30,10 +30,7 @@ struct Checked {
 
 /// Returns the results of the tests, given the `trace` finding of the run.
 pub(super) fn results(trace: &Finding) -> Vec<InspectionResult> {
-    let named = |name: &str, result| InspectionResult {
-        name: name.to_owned(),
-        result,
-    };
+    let named = InspectionResult::of;
     if let Some(gap) = trace.details.get::<TraceGap>() {
         return vec![named("events", Err(gap.to_string()))];
     }

@@ -1,6 +1,7 @@
 //! The startup phase, which establishes that the cluster works before any fault is injected.
 
 mod checks;
+mod diagnosis;
 mod empty_keys;
 mod learning;
 mod members;
@@ -102,7 +103,10 @@ impl<'r> Startup<'r> {
             sleep(WRITE_RETRY_DELAY).await;
         }
 
-        let mut reason = last_failure.unwrap_or_else(|| self.explain_missing_leader());
+        let mut reason = match last_failure {
+            Some(failure) => failure,
+            None => self.explain_missing_leader(probers).await?,
+        };
         let denials = run.deployed.denials();
         if !denials.is_empty() {
             reason = format!("{reason}; {}", DeniedCalls { denials });
@@ -111,10 +115,23 @@ impl<'r> Startup<'r> {
     }
 
     /// Explains why the startup found no leader to which it could send a write.
-    fn explain_missing_leader(&self) -> String {
+    async fn explain_missing_leader(&self, probers: &mut Probers) -> Result<String, RunError> {
         let RunContext { plan, cluster, .. } = self.run;
+
+        // A built-in client may find the leader by writing, so the response to a write says most.
+        let system = plan.cluster.system.as_ref();
+        if system.is_some_and(|system| system.client.built_in().is_some()) {
+            let [write, _] = self.run.setting.workload.probes(probers.numbers().next());
+            let outcome = probers.session(0).invoke(&write, RunPhase::WarmUp).await?;
+            return Ok(match outcome {
+                Outcome::Ok(_) => format!("{NO_LEADER}, although n1 acknowledged a write"),
+                Outcome::Fail(error) | Outcome::Info(error) => {
+                    format!("no leader was found, and {write} failed on n1: {}", error.0)
+                }
+            });
+        }
         if !plan.capabilities().has_client_programs {
-            return NO_LEADER.to_owned();
+            return Ok(NO_LEADER.to_owned());
         }
 
         // If no node has returned a status, one may well lead, and the client may just not know the
@@ -127,7 +144,7 @@ impl<'r> Startup<'r> {
             }
             _ => NO_LEADER,
         };
-        format!("{reason}; the client's stderr is in clients.log")
+        Ok(format!("{reason}; the client's stderr is in clients.log"))
     }
 
     /// Starts a target that has no workload, and waits until every node responds to status polls,

@@ -22,11 +22,14 @@ pub(in crate::run::runner) fn check_startup(run: &RunContext<'_>) -> Result<(), 
     Ok(())
 }
 
-/// Returns an error if a node has exited.
+/// Returns an error if a node has exited, unless it has requested a restart.
 pub(in crate::run::runner) fn check_no_exit(run: &RunContext<'_>) -> Result<(), RunError> {
-    let Some(NodeDeath { death, .. }) = run.deployed.deaths().into_iter().next() else {
+    let mut deaths = run.deployed.deaths().into_iter();
+    let Some(NodeDeath { death, .. }) = deaths.find(|exit| !exit.has_requested_restart) else {
         return Ok(());
     };
+    // A mistake in the description, such as a port in use twice, may be the cause of the exit.
+    run.setting.declaration_error.check()?;
 
     let log = run.setting.directory.node_log(death.node);
     Err(RunError::DiedAtStart {

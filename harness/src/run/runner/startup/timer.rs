@@ -1,5 +1,6 @@
 //! The startup timeout, and the errors of a cluster that exceeds it.
 
+use super::diagnosis::diagnose;
 use crate::plan::Pace;
 use crate::run::error::RunError;
 use crate::run::runner::context::RunContext;
@@ -38,6 +39,7 @@ impl<'r> StartupTimer<'r> {
         RunError::NotSetUp {
             within: self.waited(),
             last: self.with_after_start(last),
+            cause: diagnose(self.run).map(|cause| cause.to_string()),
             logs: self.log_directory(),
         }
     }
@@ -47,6 +49,7 @@ impl<'r> StartupTimer<'r> {
         RunError::NeverServed {
             within: self.waited(),
             last: self.with_after_start(last),
+            cause: diagnose(self.run).map(|cause| cause.to_string()),
             logs: self.log_directory(),
         }
     }

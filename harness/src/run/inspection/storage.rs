@@ -1,0 +1,205 @@
+//! Tests that the nodes keep their data, and keep it on the disks that faults affect.
+//!
+//! | the data after a restart | the disks | meaning |
+//! |---|---|---|
+//! | kept | used | all is well |
+//! | kept | unused | the description is wrong: the data is somewhere else |
+//! | lost | either | the system persists nothing, or not at once |
+
+use super::result::{InspectionResult, listed};
+use crate::finding::facts::DiskUse;
+
+/// The names of the tests.
+pub(super) const RESTART: &str = "restart";
+const DISK: &str = "disk";
+
+/// The line of `target.toml` that declares a system without persistence.
+const NO_PERSISTENCE: &str = "guarantees.persistence = \"none\"";
+/// The number of files that a result names.
+const FILES_MAX: usize = 3;
+
+/// The fate of an acknowledged write when all nodes were killed and restarted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Survival {
+    Kept,
+    Lost,
+    /// The nodes restarted, but no read could show whether the write was still there.
+    Unknown,
+    /// The nodes were not restarted, for this reason.
+    NotRestarted(&'static str),
+}
+
+/// What the target says about its data, and where the nodes wrote during the tests.
+pub(super) struct Storage {
+    pub(super) persists_nothing: bool,
+    /// Whether the target declares that a crash may lose some acknowledged writes.
+    pub(super) permits_loss: bool,
+    pub(super) has_images: bool,
+    /// `None` if the nodes' disks are not visible.
+    pub(super) disk_use: Option<DiskUse>,
+    /// The files outside `{data}` that a node with an unused disk changed, largest first.
+    pub(super) outside: Vec<String>,
+}
+
+impl Storage {
+    /// Returns the result of the restart test.
+    pub(super) fn restart_result(&self, survival: Survival) -> InspectionResult {
+        let passed = |fate| {
+            InspectionResult::passed(
+                RESTART,
+                format!("all nodes were killed, and restarted {fate}"),
+            )
+        };
+        match survival {
+            Survival::NotRestarted(reason) => InspectionResult::not_tested(RESTART, reason),
+            Survival::Kept => passed("with their data"),
+            Survival::Unknown => passed("(their data was not compared)"),
+            Survival::Lost if self.persists_nothing => passed("empty, as the target permits"),
+            Survival::Lost if self.permits_loss => passed("without a write that they may lose"),
+            Survival::Lost => {
+                let detail = "all nodes were killed, and restarted without an acknowledged write";
+                InspectionResult::weaker(RESTART, detail, NO_PERSISTENCE).with_advice(format!(
+                    "A run reports that as a violation. If the system keeps its data only in \
+                     memory, set `{NO_PERSISTENCE}`. If it saves it later, set \
+                     `guarantees.loss_window`. If its command erases the data, change that."
+                ))
+            }
+        }
+    }
+
+    /// Returns the result of the disk test.
+    pub(super) fn disk_result(&self, survival: Survival) -> InspectionResult {
+        if self.persists_nothing {
+            return InspectionResult::not_tested(DISK, "the target persists nothing");
+        }
+        let Some(DiskUse {
+            used,
+            unused,
+            unknown,
+        }) = &self.disk_use
+        else {
+            return InspectionResult::not_tested(DISK, "the cluster is external");
+        };
+
+        if !used.is_empty() {
+            let mut detail = format!("{} wrote to the faulty disk", listed(used));
+            if unused.is_empty() {
+                return InspectionResult::passed(DISK, detail);
+            }
+            // Routers and replicas in memory have nothing to store.
+            detail = format!("{detail}; {} did not", listed(unused));
+            let result = InspectionResult::passed(DISK, detail);
+            return match self.files() {
+                None => result,
+                Some(files) => {
+                    result.with_advice(format!("If there is data in {files}, {}.", self.fix()))
+                }
+            };
+        }
+
+        if !unknown.is_empty() {
+            let reason = format!("the files of {} could not be listed", listed(unknown));
+            return InspectionResult::not_tested(DISK, &reason);
+        }
+
+        let detail = "no node wrote to its faulty disk, `{data}`";
+        let fix = self.fix();
+        match (survival, self.files()) {
+            // Files that do not bring the data back are just logs.
+            (Survival::Lost, _) => InspectionResult::weaker(DISK, detail, NO_PERSISTENCE),
+            (_, Some(files)) => InspectionResult::wrong(DISK, detail).with_advice(format!(
+                "The nodes write to {files}, where no disk fault reaches. To test that data, {fix}."
+            )),
+            (Survival::Kept, None) => InspectionResult::wrong(DISK, detail).with_advice(format!(
+                "The data survived a restart, so it is somewhere that no disk fault reaches. To \
+                 test it, {fix}."
+            )),
+            (_, None) => InspectionResult::weaker(DISK, detail, NO_PERSISTENCE).with_advice(format!(
+                "If the system keeps its data only in memory, set `{NO_PERSISTENCE}`. Otherwise \
+                 {fix}."
+            )),
+        }
+    }
+
+    /// Names the largest files outside `{data}`, if there are any.
+    fn files(&self) -> Option<String> {
+        let named = self.outside.iter().take(FILES_MAX).cloned();
+        let named = named.reduce(|all, file| format!("{all}, {file}"))?;
+        Some(match self.outside.len().saturating_sub(FILES_MAX) {
+            0 => named,
+            more => format!("{named} and {more} more"),
+        })
+    }
+
+    fn fix(&self) -> &'static str {
+        if self.has_images {
+            "list its directory in `volumes`"
+        } else {
+            "pass `{data}` in the command, or set `workdir = \"{data}\"` for relative paths"
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::result::Grade::{NotTested, Passed, Weaker, Wrong};
+    use super::*;
+    use Survival::{Kept, Lost, Unknown};
+    use ordeal_nemesis::Node;
+
+    /// Returns three nodes, of which the first `used` wrote to their disks.
+    fn storage(used: u16, outside: &[&str]) -> Storage {
+        let (used, unused) = Node::first(3).partition(|node| node.0 <= used);
+        Storage {
+            persists_nothing: false,
+            permits_loss: false,
+            has_images: false,
+            disk_use: Some(DiskUse {
+                used,
+                unused,
+                unknown: Vec::new(),
+            }),
+            outside: outside.iter().map(ToString::to_string).collect(),
+        }
+    }
+
+    #[test]
+    fn restart_tells_misplaced_data_from_a_system_without_persistence() {
+        let weaker = Weaker {
+            setting: NO_PERSISTENCE,
+        };
+        for (used, outside, survival, expected) in [
+            (3, &[][..], Kept, [Passed, Passed]),
+            (1, &[], Kept, [Passed, Passed]),
+            (3, &[], Lost, [weaker, Passed]),
+            (0, &[], Kept, [Passed, Wrong]),
+            (0, &["{home}/wal"], Kept, [Passed, Wrong]),
+            (0, &["{home}/wal"], Unknown, [Passed, Wrong]),
+            (0, &["{home}/debug.log"], Lost, [weaker, weaker]),
+            (0, &[], Unknown, [Passed, weaker]),
+        ] {
+            let storage = storage(used, outside);
+            let results = [
+                storage.restart_result(survival),
+                storage.disk_result(survival),
+            ];
+            assert_eq!(
+                results.map(|result| result.grade),
+                expected,
+                "{used} {survival:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn declared_loss_is_accepted() {
+        let mut volatile = storage(0, &[]);
+        volatile.persists_nothing = true;
+        assert_eq!(volatile.restart_result(Lost).grade, Passed);
+        assert_eq!(volatile.disk_result(Lost).grade, NotTested);
+
+        let mut lossy = storage(3, &[]);
+        lossy.permits_loss = true;
+        assert_eq!(lossy.restart_result(Lost).grade, Passed);
+    }
+}
