@@ -97,7 +97,7 @@ fn leader_is_found_without_a_status_request() {
         "run --target ./kv --results . --seed 1 --nemesis kill-leader --time 6s",
         0,
     );
-    let events = results.json_lines("events.jsonl");
+    let events = results.json_lines("cluster.jsonl");
     let leaders = events.iter().filter(|event| event["role"] == "leader");
     assert!(leaders.count() > 1, "{events:?}");
     assert!(success_rate(&results, "write") > 0.7);

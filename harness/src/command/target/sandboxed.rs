@@ -1,4 +1,4 @@
-//! Runs one stage of `ordeal target check` on a cluster of its own, and keeps the logs of a failure.
+//! Runs one stage of `ordeal target check` on its own cluster, and keeps the logs of a failure.
 
 use crate::args::TargetCheckArgs;
 use crate::command::run::runtime_failure;

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   [client.http] ─▶ Requests ─▶ Api ─▶ Service ─┬▶ BuiltInClient   operations, for the history
-//!   [learned]     ─┘                             ├▶ BuiltInProbe    is the node up, and does it lead?
+//!   [learned]     ─┘                             ├▶ BuiltInProbe    status and leadership
 //!                                                └▶ learn           writes [learned]
 //! ```
 //!

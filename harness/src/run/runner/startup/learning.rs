@@ -1,5 +1,5 @@
-//! Starts a cluster only to complete its description: the nodes' ports, or the rules of its built-in
-//! client.
+//! Starts a cluster only to complete its description: the nodes' ports, or the rules of its
+//! built-in client.
 
 use super::checks::check_startup;
 use super::roles::RoleStarter;
@@ -145,6 +145,10 @@ impl Experiments<'_> {
 impl Laboratory for Experiments<'_> {
     fn is_overdue(&self) -> bool {
         self.timer.is_overdue()
+    }
+
+    fn report_wait(&self, reason: &str) {
+        self.run.live.log("waiting", reason);
     }
 
     fn pause_all_but(&self, node: usize) -> Result<(), String> {

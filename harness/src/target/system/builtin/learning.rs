@@ -30,11 +30,13 @@ use bench::{Answer, Bench, PATIENCE, Trial};
 use learner::Learner;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use writes::{Writes, explain_unreadable};
 
 /// The delay between two attempts to reach a cluster that is starting.
 const RETRY_DELAY: Duration = Duration::from_millis(300);
+/// The interval between messages about a cluster that does not serve yet.
+const REPORT_INTERVAL: Duration = Duration::from_secs(10);
 /// The number of earlier writes that are still read while waiting for the first readable one.
 const PENDING_MAX: usize = 6;
 
@@ -71,6 +73,7 @@ async fn await_first_value(
 
     // A slow system may apply a write long after its response, so earlier ones are read again.
     let mut pending: Vec<Trial> = Vec::new();
+    let mut reported_at = Instant::now();
     loop {
         let earlier = pending.len();
         let arguments = Vec::from_iter(bench.nodes().map(|node| (node, bench.fresh())));
@@ -86,6 +89,11 @@ async fn await_first_value(
         if laboratory.is_overdue() {
             return Err(LearningError::NeverServed(explain_unreadable(latest)));
         }
+        if reported_at.elapsed() >= REPORT_INTERVAL {
+            laboratory.report_wait(&explain_unreadable(latest));
+            reported_at = Instant::now();
+        }
+
         pending.retain(|trial| trial.answer.as_ref().is_ok_and(|it| !it.is_error()));
         pending.truncate(PENDING_MAX);
     }

@@ -136,6 +136,8 @@ impl Laboratory for Cluster {
         self.started.elapsed() > Duration::from_secs(1)
     }
 
+    fn report_wait(&self, _: &str) {}
+
     fn pause_all_but(&self, node: usize) -> Result<(), String> {
         self.store.lock().alone = Some(node);
         Ok(())
@@ -273,42 +275,51 @@ async fn writes_follow_the_node_that_acknowledged_one() {
     assert_eq!(nodes, [0, 2, 2, 2]);
 }
 
-#[tokio::test]
-async fn huge_and_endless_responses_are_errors_of_learning() {
-    let http = "write = 'PUT /{key}/{value}'\nread = 'GET /{key}'";
-    let protocols = [
-        (Transport::Http, http, "HTTP/1.1 200 OK\r\n\r\n"),
-        (Transport::Line, LINES, ""),
-        (Transport::Resp, LINES, "+"),
-    ];
-    let mut attempts = Vec::new();
-    for (transport, table, head) in protocols {
-        for (size, pause_ms) in [(1 << 20, 0), (40, 100)] {
-            let pause = Duration::from_millis(pause_ms);
-            let respond =
-                move |_, _: &[&str], _: &mut Store| Action::Stream(head, "x".repeat(size), pause);
-            attempts.push(async move {
-                Cluster::start(transport, table, respond)
-                    .await
-                    .learn(false)
-                    .await
-            });
+/// Returns the error of learning from nodes that answer `head`, and then `size` bytes forever, with
+/// `pause` in between.
+async fn learn_from_stream(
+    transport: Transport,
+    head: &'static str,
+    size: usize,
+    pause: Duration,
+) -> String {
+    let table = match transport {
+        Transport::Http => "write = 'PUT /{key}/{value}'\nread = 'GET /{key}'",
+        _ => LINES,
+    };
+    let respond = move |_, words: &[&str], _: &mut Store| {
+        if words.contains(&"GET") {
+            return Action::Close;
         }
-    }
+        Action::Stream(head, "x".repeat(size), pause)
+    };
+    let cluster = Cluster::start(transport, table, respond).await;
+    cluster.learn(false).await
+}
 
-    // `learn` is not `Send`, so the attempts share this thread.
-    let local = tokio::task::LocalSet::new();
-    let started = Vec::from_iter(
-        attempts
-            .into_iter()
-            .map(|attempt| local.spawn_local(attempt)),
-    );
-    local.await;
+#[tokio::test]
+async fn huge_response_is_an_error_of_learning() {
     let mut errors = Vec::new();
-    for attempt in started {
-        errors.push(attempt.await.unwrap());
+    for (transport, head) in [
+        (Transport::Http, "HTTP/1.1 200 OK\r\n\r\n"),
+        (Transport::Line, ""),
+        (Transport::Resp, "$999999999\r\n"),
+    ] {
+        errors.push(learn_from_stream(transport, head, 1 << 20, Duration::ZERO).await);
     }
     insta::assert_snapshot!(errors.join("\n"));
+}
+
+#[tokio::test]
+async fn endless_response_is_an_error_of_learning() {
+    let learn =
+        |transport, head| learn_from_stream(transport, head, 40, Duration::from_millis(100));
+    let errors = tokio::join!(
+        learn(Transport::Http, "HTTP/1.1 200 OK\r\n\r\n"),
+        learn(Transport::Line, ""),
+        learn(Transport::Resp, "+"),
+    );
+    insta::assert_snapshot!(<[String; 3]>::from(errors).join("\n"));
 }
 
 #[tokio::test]

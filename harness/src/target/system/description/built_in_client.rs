@@ -199,10 +199,18 @@ mod tests {
     use super::*;
     use std::fs;
 
-    const HTTP: &str = "name = 'kv'\ncommands = ['kv 1', 'kv 2']\n[client.http]\nport = 81\n\
-                        write = { request = 'PUT /{key}', body = '{value}' }\nread = 'GET /{key}'\n";
-    const LEARNED: &str = "[learned]\nports = [81, 82]\nwrite.at = 'leader'\nwrite.ok.status = 200\n\
-                           read = { ok.status = 200, value = '(.+)', absent.status = 404 }\n";
+    const HTTP: &str = "name = 'kv'
+commands = ['kv 1', 'kv 2']
+[client.http]
+port = 81
+write = { request = 'PUT /{key}', body = '{value}' }
+read = 'GET /{key}'
+";
+    const LEARNED: &str = "[learned]
+ports = [81, 82]
+write = { at = 'leader', ok.status = 200 }
+read = { ok.status = 200, value = '(.+)', absent.status = 404 }
+";
 
     #[test]
     fn ports_are_learned_before_rules_and_a_plan_stores_both() {
@@ -275,9 +283,14 @@ mod tests {
         insta::assert_snapshot!(errors.join("\n"));
     }
 
-    const GRPC: &str = "name = 'kv'\ncommand = ['kv']\n[client.grpc]\nport = 81\n\
-                        proto = 'api/kv.proto'\nread = { request = 'Get', body.key = '{key}' }\n\
-                        write = { request = 'Kv/Put', body = { key = '{key}', value = '{value}' } }";
+    const GRPC: &str = "name = 'kv'
+command = ['kv']
+[client.grpc]
+port = 81
+proto = 'api/kv.proto'
+write = { request = 'Kv/Put', body = { key = '{key}', value = '{value}' } }
+read = { request = 'Get', body.key = '{key}' }
+";
     const PROTO: &str = "syntax = 'proto3';\nimport 'api/entry.proto';\nservice Kv {\n\
                          rpc Get(Entry) returns (Entry);\nrpc Put(Entry) returns (Entry);\n}";
 
@@ -319,7 +332,7 @@ mod tests {
             ("Get(Entry)", "Get(stream Entry)"),
             ("'Kv/Put'", "'Kv/Set'"),
             ("body.key", "body.name"),
-            ("string key", "bool key"),
+            ("string key", "Entry key"),
         ];
         let errors =
             edits.map(|(from, to)| format!("{to} => {}", read_grpc(from, to).unwrap_err()));

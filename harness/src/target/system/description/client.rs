@@ -94,6 +94,10 @@ impl ClientProgram {
         self.command.is_empty() && self.built_in().is_none()
     }
 
+    pub(super) fn is_program(&self) -> bool {
+        !self.command.is_empty() && self.built_in().is_none()
+    }
+
     /// Returns the tables of built-in clients that are set.
     pub(super) fn built_in_tables(&self) -> impl Iterator<Item = (Transport, &Requests)> {
         let tables = [

@@ -5,6 +5,9 @@ pub(crate) trait Laboratory {
     /// Returns true once the cluster has had all its time to start.
     fn is_overdue(&self) -> bool;
 
+    /// Tells the user why the experiments have not begun.
+    fn report_wait(&self, reason: &str);
+
     /// Pauses all nodes except the one with the zero-based index `node`.
     fn pause_all_but(&self, node: usize) -> Result<(), String>;
 

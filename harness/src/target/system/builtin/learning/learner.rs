@@ -306,7 +306,8 @@ impl Learner {
         else {
             let problem = format!(
                 "no field or word says that exactly one node leads, and n1 answered {}; write the \
-                 rule, such as is_leader = {{ equal = [\"/leader\", \"/id\"] }}, or remove `status`",
+                 rule, such as is_leader = {{ equal = [\"/leader\", \"/id\"] }}, or remove \
+                 `status`",
                 describe(&answers[0])
             );
             return Err(self.unclear("status.is_leader", &problem));

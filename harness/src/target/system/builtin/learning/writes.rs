@@ -37,6 +37,8 @@ impl Writes {
                 return Err(LearningError::Unclear(problem));
             } else if laboratory.is_overdue() {
                 spare_attempts -= 1;
+            } else {
+                laboratory.report_wait(&explain_unreadable(&round));
             }
         }
         Ok(Writes(rounds))

@@ -35,8 +35,8 @@ pub(super) async fn exchange(
         if ending.is_empty() || !is_open {
             break bytes.len();
         }
-        if let Some(at) = bytes[searched..].iter().position(|byte| *byte == b'\n') {
-            break searched + at;
+        if bytes[searched..].contains(&b'\n') {
+            break bytes.iter().take_while(|byte| **byte != b'\n').count();
         }
         searched = bytes.len();
     };

@@ -82,7 +82,11 @@ fn to_value(kind: &Kind, json: &Json) -> Result<Value, String> {
         }
         Kind::String => Some(Value::String(text)),
         Kind::Bytes => Some(Value::Bytes(text.into())),
-        Kind::Bool => text.parse().ok().map(Value::Bool),
+        Kind::Bool => match text.as_str() {
+            "true" | "1" => Some(Value::Bool(true)),
+            "false" | "0" => Some(Value::Bool(false)),
+            _ => None,
+        },
         Kind::Double => text.parse().ok().map(Value::F64),
         Kind::Float => text.parse().ok().map(Value::F32),
         Kind::Int32 | Kind::Sint32 | Kind::Sfixed32 => text.parse().ok().map(Value::I32),

@@ -14,6 +14,9 @@ use tokio::net::TcpStream;
 pub(in super::super) const TYPES: [&str; 5] = ["string", "integer", "null", "array", "error"];
 /// The deepest nesting of arrays that is read.
 const DEPTH_MAX: usize = 16;
+/// The longest line of a reply, and the longest array. An incomplete reply is parsed again whenever
+/// more of it arrives, and only a bulk string can be skipped without looking at it.
+const LENGTH_MAX: usize = 1 << 14;
 
 /// A connection that is kept between requests.
 #[derive(Default)]
@@ -93,14 +96,18 @@ fn parse(rest: &mut &[u8], depth: usize) -> Result<(&'static str, Value), Unpars
     if !b"+-:$*".contains(marker) || depth > DEPTH_MAX {
         return Err(Unparsed::Invalid);
     }
-    let end = after.windows(2).position(|pair| pair == b"\r\n");
-    let end = end.ok_or(Unparsed::Incomplete)?;
+    let mut pairs = after.windows(2).take(LENGTH_MAX);
+    let end = match pairs.position(|pair| pair == b"\r\n") {
+        Some(end) => end,
+        None if after.len() > LENGTH_MAX => return Err(Unparsed::Invalid),
+        None => return Err(Unparsed::Incomplete),
+    };
     let line = String::from_utf8_lossy(&after[..end]);
     *rest = &after[end + 2..];
 
     let number = || line.parse::<i64>().map_err(|_| Unparsed::Invalid);
-    let length = || match usize::try_from(number()?) {
-        Ok(length) if length <= RESPONSE_BYTES_MAX => Ok(length),
+    let length = |max: usize| match usize::try_from(number()?) {
+        Ok(length) if length <= max => Ok(length),
         Ok(_) => Err(Unparsed::TooLarge),
         Err(_) => Err(Unparsed::Invalid),
     };
@@ -110,14 +117,14 @@ fn parse(rest: &mut &[u8], depth: usize) -> Result<(&'static str, Value), Unpars
         b':' => Ok(("integer", number()?.into())),
         _ if line == "-1" => Ok(("null", Value::Null)),
         b'$' => {
-            let split = rest.split_at_checked(length()? + 2);
+            let split = rest.split_at_checked(length(RESPONSE_BYTES_MAX)? + 2);
             let (text, after) = split.ok_or(Unparsed::Incomplete)?;
             let text = text.strip_suffix(b"\r\n").ok_or(Unparsed::Invalid)?;
             *rest = after;
             Ok(("string", String::from_utf8_lossy(text).into()))
         }
         _ => {
-            let items = (0..length()?).map(|_| Ok(parse(rest, depth + 1)?.1));
+            let items = (0..length(LENGTH_MAX)?).map(|_| Ok(parse(rest, depth + 1)?.1));
             Ok(("array", items.collect::<Result<_, _>>()?))
         }
     }

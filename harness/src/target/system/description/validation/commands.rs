@@ -70,7 +70,7 @@ fn check_ports(description: &Description, count: usize) -> Result<(), SystemErro
     let ports = &description.ports;
     if ports.is_empty() {
         // `ordeal target check` finds the ports of a built-in client, but not those of a program.
-        if description.port == 0 && !description.client.command.is_empty() {
+        if description.port == 0 && description.client.is_program() {
             bail!(
                 "ports: list the port on which each node serves clients, in the order of `commands`"
             );
