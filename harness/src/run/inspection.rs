@@ -38,7 +38,7 @@ use super::setting::RunSetting;
 use crate::plan::{Plan, ResolvedPlan};
 use crate::target::system::Description;
 use broken::Recipient;
-use crashes::{Crashes, Setback};
+use crashes::{Crashes, FAILOVER, Setback};
 use examples::Examples;
 use ordeal_checker::render::counted;
 use ordeal_nemesis::Node;
@@ -171,12 +171,12 @@ impl<'a> Inspection<'a> {
             .as_ref()
             .is_some_and(|disks| !disks.used.is_empty());
 
+        let has_restarted = restart.is_ok();
         let (restart, survival) = match restart {
             Ok(survival) => (storage.restart_result(survival), survival),
             Err(Setback::NoRestart(result)) => (result, Survival::Unknown),
             Err(Setback::Error(error)) => return Err(error),
         };
-        let has_restarted = restart.grade != Grade::Wrong;
         (self.report)(restart);
         (self.report)(storage.disk_result(survival));
         Ok(has_restarted && !self.members.are_broken())
@@ -282,6 +282,10 @@ impl<'a> Inspection<'a> {
             .test_failover()
             .await;
         (self.report)(self.members.result());
+        if let Err(Setback::NoRestart(_)) = failover {
+            let reason = "a killed node did not return";
+            (self.report)(InspectionResult::not_tested(FAILOVER, reason));
+        }
         let failover = failover?;
         self.seen.has_failed_over = failover.grade == Grade::Passed;
         (self.report)(failover);

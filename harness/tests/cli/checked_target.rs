@@ -22,7 +22,7 @@ tests! {
     fixed_primary_is_a_weaker_promise: Cluster(5),
     data_outside_the_disk_is_named: Cluster(3),
     empty_restart_is_accepted_once_declared: Cluster(5),
-    node_that_cannot_restart_is_wrong: Cluster(2),
+    refused_restart_is_told_from_a_crash: Cluster(3),
     failed_start_names_its_cause: Cluster(5),
     bundled_node_passes_every_cluster_test: Cluster(8),
     faulty_clients_that_use_peers_are_detected: Cluster(8),
@@ -251,7 +251,7 @@ fn empty_restart_is_accepted_once_declared() {
     assert_marks(&text, &[("restart", "ok"), ("disk", "skip")]);
 }
 
-fn node_that_cannot_restart_is_wrong() {
+fn refused_restart_is_told_from_a_crash() {
     let starter = impatient_starter();
     let exists = "if os.path.exists(path):";
     let refusal = format!("{exists}\n        sys.exit('already initialized')");
@@ -262,6 +262,14 @@ fn node_that_cannot_restart_is_wrong() {
         mark == "WRONG" && detail.contains("already initialized"),
         "{text}"
     );
+
+    starter.change(
+        "server.py",
+        "sys.exit('already",
+        "raise ValueError('already",
+    );
+    let text = starter.checked(&["--nodes", "1"], 1);
+    assert_marks(&text, &[("restart", "CRASH")]);
 }
 
 fn failed_start_names_its_cause() {

@@ -86,12 +86,10 @@ pub(super) fn check(args: &TargetCheckArgs, targets: &Targets) -> Result<Exit, F
         let outlook = inspect(plan, default_run.as_ref(), setting, &mut print_result).await?;
         Ok((tally, outlook))
     };
-    let (tally, outlook) = run_stage(check, args, targets, stage, |(tally, _)| {
-        tally.has_mistake()
-    })?;
+    let (tally, outlook) = run_stage(check, args, targets, stage, |(tally, _)| tally.has_failed())?;
 
     print_error_line(&tally);
-    if tally.has_mistake() {
+    if tally.has_failed() {
         return Ok(Exit::Violated);
     }
     if let Some(outlook) = outlook {

@@ -18,7 +18,7 @@ use tokio::task::spawn_blocking;
 use tokio::time::Instant;
 
 /// The name of the test.
-const FAILOVER: &str = "failover";
+pub(super) const FAILOVER: &str = "failover";
 
 /// The line of `target.toml` that declares a fixed primary.
 const NO_FAILOVER: &str = "failover = false";
@@ -276,20 +276,13 @@ impl<'a> Crashes<'a> {
         let subject = self.subject;
         let start = Instant::now();
         let limit = subject.times().start.max(self.failover_limit());
-        let no_restart = |detail: String| {
-            Setback::NoRestart(InspectionResult::wrong(RESTART, detail).with_advice(
-                "See the log. If a node is just slow, raise `timeouts.restart`. If its command \
-                 only suits a first start, see `prepare`, `founder_flags` and `after_start`. \
-                 Otherwise the system has a bug.",
-            ))
-        };
 
         let is_up = |node: &Node| subject.view().has_responded_since(*node, start.into_std());
         let mut waiting = restarted.to_vec();
         waiting.retain(|node| self.members.services.contains_key(node));
         loop {
             if let Some(exit) = self.exit_among(restarted) {
-                return Err(no_restart(exit));
+                return Err(Setback::NoRestart(exit));
             }
             waiting.retain(|node| !is_up(node));
             if waiting.is_empty() {
@@ -297,9 +290,8 @@ impl<'a> Crashes<'a> {
             }
             if !subject.may_retry(start, limit).await {
                 let nodes = listed(waiting);
-                return Err(no_restart(format!(
-                    "{nodes} did not respond within {limit:?} of a restart"
-                )));
+                let detail = format!("{nodes} did not respond within {limit:?} of a restart");
+                return Err(Setback::NoRestart(no_restart(detail)));
             }
         }
 
@@ -317,7 +309,10 @@ impl<'a> Crashes<'a> {
                     listed(nodes),
                     listed(restarted)
                 );
-                return Err(no_restart(self.exit_among(restarted).unwrap_or(failure)));
+                let exit = self.exit_among(restarted);
+                return Err(Setback::NoRestart(
+                    exit.unwrap_or_else(|| no_restart(failure)),
+                ));
             }
         }
         Ok(())
@@ -325,7 +320,7 @@ impl<'a> Crashes<'a> {
 
     /// Describes the exit of the first of the `restarted` nodes that has exited on its own, and
     /// has not requested another restart.
-    fn exit_among(&self, restarted: &[Node]) -> Option<String> {
+    fn exit_among(&self, restarted: &[Node]) -> Option<InspectionResult> {
         restarted.iter().find_map(|&node| {
             let State::Died(exit) = self.subject.deployed.nodes.state(node) else {
                 return None;
@@ -334,9 +329,18 @@ impl<'a> Crashes<'a> {
                 return None;
             }
             let output = NodeOutput::from(&exit);
-            Some(format!(
+            let detail = format!(
                 "{node} exited after its restart ({}); {output}",
                 exit.status
+            );
+
+            // A node that rejects its command says so and exits. A crash points to the system.
+            if exit.panic.is_none() {
+                return Some(no_restart(detail));
+            }
+            Some(InspectionResult::crashed(RESTART, detail).with_advice(
+                "Unless the node's command only suits a first start, this is a bug of the system, \
+                 and a run will report it.",
             ))
         })
     }
@@ -358,6 +362,15 @@ impl<'a> Crashes<'a> {
         }
         Ok(result)
     }
+}
+
+/// Returns the result for nodes that do not work after their restart, although none has crashed.
+fn no_restart(detail: String) -> InspectionResult {
+    InspectionResult::wrong(RESTART, detail).with_advice(
+        "See the log. If a node is just slow, raise `timeouts.restart`. If its command only suits \
+         a first start, see `prepare`, `founder_flags` and `after_start`. Otherwise the system has \
+         a bug.",
+    )
 }
 
 /// Returns the running nodes that the cluster needs while `down` are not running.

@@ -17,6 +17,8 @@ pub(crate) enum Grade {
     Weaker {
         setting: &'static str,
     },
+    /// The system crashed, which no promise permits.
+    Crashed,
     /// The target's description or its client is wrong.
     Wrong,
 }
@@ -53,6 +55,10 @@ impl InspectionResult {
 
     pub(super) fn weaker(name: &str, detail: impl Into<String>, setting: &'static str) -> Self {
         InspectionResult::new(name, Grade::Weaker { setting }, detail)
+    }
+
+    pub(super) fn crashed(name: &str, detail: impl Into<String>) -> Self {
+        InspectionResult::new(name, Grade::Crashed, detail)
     }
 
     pub(super) fn not_tested(name: &str, reason: &str) -> Self {

@@ -430,28 +430,6 @@ impl Description {
         u32::from(first_role_min) + other_counts.sum::<u32>()
     }
 
-    /// Returns the cluster size for `ordeal target check`: the smallest on which everything that
-    /// the description declares can be tried.
-    pub(crate) fn check_nodes(&self, options: &BTreeMap<String, String>) -> u32 {
-        if self.external.is_some() {
-            return self.external_nodes();
-        }
-
-        let needs_peers = !self.admin.kinds().is_empty()
-            || self.first_prepare.is_some()
-            || self.roles().iter().any(Role::reports_events)
-            || self.lists.values().any(NodeList::omits_self);
-        // Three nodes are the smallest cluster that keeps a majority without one of them.
-        let needed = match (self.roles.is_empty(), needs_peers) {
-            (true, false) => 1,
-            (true, true) => 3,
-            (false, _) => self.default_nodes(),
-        };
-
-        let allowed = needed.min(self.max_nodes.unwrap_or(needed));
-        self.min_nodes(options).max(allowed)
-    }
-
     /// Returns the number of nodes in `[external]`, or 0 without that table.
     pub(crate) fn external_nodes(&self) -> u32 {
         let count = self

@@ -15,6 +15,7 @@ pub(super) struct Tally {
     passed: usize,
     not_tested: usize,
     wrong: usize,
+    crashed: usize,
     /// For each weaker promise, the line of `target.toml` that declares it.
     weaker: Vec<&'static str>,
 }
@@ -25,20 +26,21 @@ impl Tally {
             Grade::Passed => self.passed += 1,
             Grade::NotTested => self.not_tested += 1,
             Grade::Weaker { setting } => self.weaker.push(setting),
+            Grade::Crashed => self.crashed += 1,
             Grade::Wrong => self.wrong += 1,
         }
     }
 
-    /// Returns true if the description or the client is wrong.
-    pub(super) fn has_mistake(&self) -> bool {
-        self.wrong > 0
+    /// Returns true if the description or the client is wrong, or a node has crashed.
+    pub(super) fn has_failed(&self) -> bool {
+        self.wrong > 0 || self.crashed > 0
     }
 }
 
 impl fmt::Display for Tally {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let weaker = self.weaker.len();
-        let total = self.passed + self.wrong + weaker;
+        let total = self.passed + self.wrong + self.crashed + weaker;
         write!(f, "{} of {total} tests passed", self.passed)?;
         if self.not_tested > 0 {
             write!(f, ", {} skipped", self.not_tested)?;
@@ -48,6 +50,13 @@ impl fmt::Display for Tally {
                 f,
                 "\n{} WRONG: the description or the client needs a fix",
                 self.wrong
+            )?;
+        }
+        if self.crashed > 0 {
+            write!(
+                f,
+                "\n{} CRASH: the system seems to have a bug",
+                self.crashed
             )?;
         }
         if weaker > 0 {
@@ -66,6 +75,7 @@ pub(super) fn format_result(result: &InspectionResult) -> String {
         Grade::Passed => "ok",
         Grade::NotTested => "skip",
         Grade::Weaker { .. } => "WEAK",
+        Grade::Crashed => "CRASH",
         Grade::Wrong => "WRONG",
     };
     let mut text = format!("{mark:<5}  {:<28} {}", result.name, result.detail);

@@ -112,7 +112,6 @@ mod tests {
             let description = Description::parse(&format!("{common}\n{header}\n{keys}")).unwrap();
             let stored = toml::to_string(&description).unwrap();
             assert_eq!(Description::parse(&stored).unwrap(), description);
-            assert_eq!(description.check_nodes(&options), 3);
             let site = Site::new(&description, [Path::new("/run"); 2], &addresses, 3);
             let start = Start {
                 joined: members.map(|count| Node::first(count).collect()),

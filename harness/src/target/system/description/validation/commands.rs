@@ -108,7 +108,6 @@ mod tests {
         let options = BTreeMap::new();
         assert_eq!(description.default_nodes(), 2);
         assert_eq!(description.min_nodes(&options), 2);
-        assert_eq!(description.check_nodes(&options), 2);
         assert!(description.check_roles(Some(2)).is_ok());
         assert!(description.check_roles(Some(3)).is_err());
 
