@@ -83,7 +83,7 @@ pub(crate) enum Language {
 #[command(after_help = "\
 Exit codes:
   0   no test found a mistake (WEAK means that the system promises less than a run checks)
-  1   the description, the client or the protocol events are wrong, or a restarted node crashed
+  1   the description, the client or the events are wrong, or a restarted node crashed
   64  invalid target.toml, or a missing executable
   70  the cluster did not start, or the client violated the protocol")]
 pub(crate) struct TargetCheckArgs {
