@@ -8,7 +8,7 @@ use std::path::PathBuf;
 /// The subcommands of `ordeal target`.
 #[derive(Debug, Subcommand)]
 pub(crate) enum TargetCommand {
-    /// Create a directory with a working example: a target.toml, a client and a server
+    /// Create a directory with a working example: a target.toml, a server and any client
     New(NewArgs),
     /// Test a target's client: run each operation once, then break its connections. Also test its
     /// protocol events
