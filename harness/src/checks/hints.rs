@@ -8,7 +8,7 @@ use super::Input;
 use crate::evidence::{Evidence, RunRecord};
 use crate::failure::Failure;
 use crate::finding::anomaly_kind::AnomalyKind;
-use crate::finding::facts::{Group, Hint, Incident, Suggestion, WeakerPromise};
+use crate::finding::facts::{DiskUse, Group, Hint, Incident, Suggestion, WeakerPromise};
 use crate::verdict::{Exit, Verdict};
 use ordeal_checker::budget::Budget;
 use ordeal_checker::finding::Validity;
@@ -38,7 +38,7 @@ pub(crate) fn hints(
 
     let mut hints = Vec::new();
     if can_check_again && let Some(dependence) = client_rules::dependence(input, budget)? {
-        hints.push(Hint::DependsOnRule(dependence));
+        hints.push(Hint::DependsOnRule(Box::new(dependence)));
     }
 
     if precedes_every_fault(&incidents, &evidence.record) {
@@ -98,7 +98,7 @@ fn follows_loss_of_state(incidents: &[&Incident], evidence: &Evidence) -> bool {
     let stores_nothing = record
         .disk_use
         .as_ref()
-        .is_some_and(|it| it.is_nothing_stored());
+        .is_some_and(DiskUse::is_nothing_stored);
     if !stores_nothing || plan.checks.guarantees.persists_nothing() || incidents.is_empty() {
         return false;
     }

@@ -7,6 +7,8 @@ use std::os::unix::fs::PermissionsExt;
 tests! {
     starter_is_learned_once_and_shows_its_bug: Cluster(40),
     leader_is_found_without_a_status_request: Cluster(30),
+    violation_names_the_wrong_fail_rule: Cluster(6),
+    check_explains_rules_that_do_not_fit: Cluster(10),
     etcd_is_tested_over_grpc: Server(50),
     redis_is_learned_over_resp: Server(10),
     unknown_port_is_reported_with_the_real_ones: Cluster(4),
@@ -101,6 +103,53 @@ fn leader_is_found_without_a_status_request() {
     let leaders = events.iter().filter(|event| event["role"] == "leader");
     assert!(leaders.count() > 1, "{events:?}");
     assert!(success_rate(&results, "write") > 0.7);
+}
+
+/// Writes a target with one node of the locking store, whose `from` is replaced by `to`. Its rules
+/// are written by hand, and `more` is added to its client.
+fn single_node(from: &str, to: &str, more: &str) -> Results {
+    prerequisite::python();
+    let results = Results::new();
+    results.write("kv/store.py", LOCKING_STORE.replace(from, to));
+    let description = r"
+        name = 'kv'
+        commands = ['python3 store.py 7001 .']
+        ports = [7001]
+        timeouts.startup = '3s'
+        [client.line]
+        write = { request = 'SET {key} {value}', ok.body = '^OK$' }
+        read = { request = 'GET {key}', ok.body = 'V', value = '(\d+)', absent.body = 'NIL' }
+    ";
+    results.write("kv/target.toml", format!("{description}{more}"));
+    results
+}
+
+/// The store answers some writes with an error after it has applied them.
+fn violation_names_the_wrong_fail_rule() {
+    let sometimes_busy = "return 'BUSY' if value[-1] in '123' else 'OK'";
+    let run = "run --target ./kv --results . --seed 1 --nemesis none --time 1s";
+    single_node("return \"OK\"", sometimes_busy, "").exits(run, 0);
+
+    let results = single_node("return \"OK\"", sometimes_busy, "fail.body = 'BUSY'");
+    let printed = transcript(&results.exits(run, 1));
+    assert!(printed.contains("client.line.fail"), "{printed}");
+    let hints = results.verdict()["hints"].to_string();
+    assert!(hints.contains(r#""rules":["client.line.fail"]"#), "{hints}");
+}
+
+fn check_explains_rules_that_do_not_fit() {
+    let check = "target check ./kv --results .";
+    let printed = transcript(&single_node("NIL", "NONE", "").exits(check, 1));
+    assert!(
+        printed.contains("`NONE`") && printed.contains("[learned]"),
+        "{printed}"
+    );
+
+    let printed = transcript(&single_node("\"OK\"", "'STORED'", "").exits(check, 70));
+    assert!(
+        printed.contains("client.line.write matches `STORED`"),
+        "{printed}"
+    );
 }
 
 fn etcd_is_tested_over_grpc() {

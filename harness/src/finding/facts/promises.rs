@@ -55,7 +55,7 @@ pub(crate) enum Hint {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         suggestion: Option<Suggestion>,
     },
-    DependsOnRule(RuleDependence),
+    DependsOnRule(Box<RuleDependence>),
 }
 
 /// A line of `target.toml` that declares a weaker promise.

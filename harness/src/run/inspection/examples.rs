@@ -6,7 +6,7 @@ use super::session::Session;
 use super::staleness::{StaleRead, repeat_read};
 use super::subject::Subject;
 use crate::run::error::RunError;
-use crate::target::system::builtin::NO_TEMPLATE;
+use crate::target::system::builtin::{NO_TEMPLATE, UNMATCHED};
 use crate::target::{Reply, RequestContext};
 use ordeal_checker::history::Outcome;
 use ordeal_nemesis::Node;
@@ -14,8 +14,7 @@ use ordeal_workloads::{Request, WorkloadName};
 use serde_json::Value;
 use tokio::time::Instant;
 
-/// The error code of a response that a built-in client does not recognize, and its fix.
-const UNMATCHED: &str = "UNMATCHED";
+/// The fix for a response that a built-in client does not recognize.
 const UNMATCHED_ADVICE: &str = "No rule of the client fits this response. Add it to a rule, or \
                                 delete `[learned]` so that the check learns the rules again.";
 

@@ -26,7 +26,7 @@ mod text;
 mod validation;
 mod wire;
 
-pub(crate) use client::{BuiltInClient, NO_TEMPLATE};
+pub(crate) use client::{BuiltInClient, NO_TEMPLATE, UNMATCHED};
 pub(crate) use learned::Learned;
 pub(crate) use learning::{Laboratory, LearningError, client_ports, learn};
 pub(crate) use probe::BuiltInProbe;

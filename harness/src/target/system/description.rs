@@ -533,11 +533,11 @@ impl Description {
         options: &BTreeMap<String, String>,
         run_dir: &Path,
     ) -> Arc<Service> {
-        let is_external = self.external.is_some();
+        let prefix = self.external.as_ref().map(|_| key_prefix(run_dir));
         let settings = Settings {
             addresses,
             options: options.clone(),
-            key_prefix: is_external.then(|| key_prefix(run_dir)).unwrap_or_default(),
+            key_prefix: prefix.unwrap_or_default(),
             has_fixed_leader: !self.failover,
             has_large_values: self.client.large_values,
         };

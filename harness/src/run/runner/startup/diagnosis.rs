@@ -1,6 +1,7 @@
 //! Explains why a cluster did not start, from its nodes' ports and from its size.
 
 use crate::run::runner::context::RunContext;
+use crate::target::system::Description;
 use ordeal_checker::render::counted;
 use ordeal_nemesis::Node;
 use std::collections::BTreeSet;
@@ -102,7 +103,7 @@ pub(super) fn diagnose(run: &RunContext<'_>) -> Option<Cause> {
     });
 
     let system = run.plan.cluster.system.as_ref();
-    let routes_localhost = system.is_some_and(|system| system.has_literal_commands());
+    let routes_localhost = system.is_some_and(Description::has_literal_commands);
     let is_size_free = !routes_localhost && topology.roles.len() == 1;
     let size = is_size_free.then_some(topology.count());
     find_cause(&Vec::from_iter(nodes), routes_localhost, size)

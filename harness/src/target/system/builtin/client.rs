@@ -21,6 +21,8 @@ use tokio::time::Instant;
 
 /// The error code of an operation that the client has no template for, and did not send.
 pub(crate) const NO_TEMPLATE: &str = "NO_TEMPLATE";
+/// The error code of a response that no rule matches.
+pub(crate) const UNMATCHED: &str = "UNMATCHED";
 /// The number of characters that are kept of a value that no client wrote.
 const FOREIGN_CHARS_MAX: usize = 80;
 
@@ -222,7 +224,7 @@ impl BuiltInClient {
             Ok(response) => {
                 let table = self.service.api.transport.key();
                 let reason = format!("no rule of {table}.{} matches {response}", purpose.key());
-                Reply::info("UNMATCHED", reason)
+                Reply::info(UNMATCHED, reason)
             }
         }
     }

@@ -67,7 +67,7 @@ impl Matcher {
         };
         let conditions = table
             .into_iter()
-            .map(|(key, value)| Condition::parse(key, value));
+            .map(|(key, value)| Condition::parse(key, &value));
         Ok(Matcher(conditions.collect::<Result<_, _>>()?))
     }
 }
@@ -89,9 +89,9 @@ impl Condition {
         }
     }
 
-    fn parse(key: String, value: toml::Value) -> Result<Self, String> {
+    fn parse(key: String, value: &toml::Value) -> Result<Self, String> {
         let invalid = |expected: &str| format!("`{key}` must be {expected}, got {value}");
-        match (key.as_str(), &value) {
+        match (key.as_str(), value) {
             ("status", toml::Value::String(name)) => {
                 Ok(Condition::Status(Status::Name(name.clone())))
             }
@@ -101,15 +101,15 @@ impl Condition {
             ("status", _) => Err(invalid("one status; for several, write a list of matchers")),
             ("body", toml::Value::String(pattern)) => Ok(Condition::Body(compile(pattern)?)),
             ("body", _) => Err(invalid("a regular expression")),
-            ("missing", _) => pointers(&value)
+            ("missing", _) => pointers(value)
                 .map(Condition::Missing)
                 .ok_or_else(|| invalid("a list of JSON pointers, such as [\"/error\"]")),
-            ("equal", _) => pointers(&value)
+            ("equal", _) => pointers(value)
                 .and_then(|pointers| pointers.try_into().ok())
                 .map(Condition::Equal)
                 .ok_or_else(|| invalid("two JSON pointers, such as [\"/leader\", \"/id\"]")),
             (pointer, _) if pointer.starts_with('/') => {
-                let value = serde_json::to_value(&value).map_err(|_| invalid("a JSON value"))?;
+                let value = serde_json::to_value(value).map_err(|_| invalid("a JSON value"))?;
                 Ok(Condition::Field(key, value))
             }
             _ => Err(format!(

@@ -1,6 +1,7 @@
 //! Validates the table of a built-in client, without accessing the file system.
 
 use super::super::template;
+use super::matcher::Matchers;
 use super::operation::Operation;
 use super::response::Status;
 use super::table::{Purpose, Requests, Transport};
@@ -89,7 +90,7 @@ fn check_table(transport: Transport, requests: &Requests, options: &[&str]) -> R
         checked.map_err(|error| format!("headers.{name}: {error}"))?;
     }
 
-    let mut statuses = requests.fail.iter().flat_map(|fail| fail.statuses());
+    let mut statuses = requests.fail.iter().flat_map(Matchers::statuses);
     let checked = statuses.try_for_each(|status| check_status(transport, status));
     checked.map_err(|error| format!("fail: {error}"))
 }
@@ -122,7 +123,7 @@ fn check_rules(transport: Transport, key: &str, operation: &Operation) -> Result
             ));
         }
     }
-    let mut statuses = operation.matchers().flat_map(|rule| rule.statuses());
+    let mut statuses = operation.matchers().flat_map(Matchers::statuses);
     statuses.try_for_each(|status| check_status(transport, status))
 }
 
