@@ -162,6 +162,7 @@ impl<'a> Inspection<'a> {
             persists_nothing: guarantees.persists_nothing(),
             permits_loss: guarantees.loss_window.is_some(),
             has_images: system.is_some_and(Description::has_images),
+            has_literal_commands: system.is_some_and(Description::has_literal_commands),
             // A node that saves its data periodically may have done so only now.
             disk_use: meter.measure(subject.deployed).await,
             outside,
@@ -223,6 +224,12 @@ impl<'a> Inspection<'a> {
 
     async fn test_broken_connections(&mut self, stale: Option<StaleRead>) -> Result<(), RunError> {
         let Subject { plan, setting, .. } = self.subject;
+
+        // A built-in client reports every broken connection as indeterminate, whatever its rules.
+        let system = plan.cluster.system.as_ref();
+        if system.is_some_and(|system| system.client.built_in().is_some()) {
+            return Ok(());
+        }
 
         // The proxy that breaks connections takes the nodes' addresses in a namespace of its own.
         if !setting.site.has_private_namespaces() {

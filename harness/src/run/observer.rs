@@ -76,11 +76,14 @@ impl ClusterObservers {
 
         for node in Node::first(deployed.network.nodes()) {
             let index = usize::from(node.0) - 1;
-            let probe = setting
+            let mut probe = setting
                 .parts
                 .driver
                 .status(deployed.client_addresses[index], times.look)?;
             let inside = deployed.network.namespace(node);
+            if setting.site.has_local_nodes() {
+                probe.set_namespace(inside.clone());
+            }
             let readings = recordings.clocks.as_ref().map(Recording::recorder);
 
             let observer = NodeObserver {

@@ -16,6 +16,7 @@ use super::{
 };
 use ordeal_nemesis::backend::{AdminCommand, NodeStatus};
 use ordeal_nemesis::internal::CustomStep;
+use ordeal_nemesis::network::Namespace;
 use ordeal_nemesis::{FaultClass, Node};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -279,6 +280,9 @@ pub(crate) trait StatusProbe: Send {
     /// # Errors
     /// If the status is malformed.
     fn poll(&mut self) -> BoxFuture<'_, Result<Option<Status>, String>>;
+
+    /// Receives the network namespace of a node on this machine, in which its ports can be seen.
+    fn set_namespace(&mut self, _namespace: Namespace) {}
 
     /// See [`Probe::promote`].
     fn promote_primary(&mut self) -> BoxFuture<'_, Result<u64, String>>;

@@ -51,7 +51,7 @@ fn starter_is_learned_once_and_shows_its_bug() {
 }
 
 /// A store whose nodes share one directory. The node that holds its lock leads, and the others
-/// refuse all requests.
+/// refuse all requests. A connection without a request makes a node crash.
 const LOCKING_STORE: &str = r#"
 import fcntl, os, socket, sys
 port, shared = int(sys.argv[1]), sys.argv[2]
@@ -74,8 +74,7 @@ server = socket.create_server(("127.0.0.1", port))
 while True:
     with server.accept()[0] as client:
         try:
-            if words := client.recv(1024).decode().split():
-                client.sendall(f"{respond(*words)}\n".encode())
+            client.sendall(f"{respond(*client.recv(1024).decode().split())}\n".encode())
         except OSError:
             pass
 "#;

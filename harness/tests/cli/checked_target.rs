@@ -17,6 +17,7 @@ tests! {
     local_reads_are_named_and_accepted_once_declared: Cluster(6),
     early_acknowledgement_is_not_blamed_on_the_client: Cluster(3),
     write_that_never_arrives_is_wrong: Cluster(6),
+    node_that_misses_only_an_early_write_is_told_to_wait: Cluster(6),
     nodes_that_never_serve_are_wrong: Cluster(5),
     followers_that_refuse_requests_pass_by_voting: Cluster(8),
     fixed_primary_is_a_weaker_promise: Cluster(5),
@@ -189,6 +190,18 @@ fn write_that_never_arrives_is_wrong() {
         result(&text, "nodes").1.starts_with("n2 never returned"),
         "{text}"
     );
+}
+
+fn node_that_misses_only_an_early_write_is_told_to_wait() {
+    let starter = impatient_starter();
+    // The keys of the writes that are read at every node begin with these digits.
+    let store = "    values[entry[0]] = entry[1]";
+    let is_first = "[key for key, _ in log if key.startswith('/300000005')] == [entry[0]]";
+    let skip = format!("    if me == 2 and {is_first}: return\n{store}");
+    starter.change("server.py", store, &skip);
+    let text = starter.checked(&["--nodes", "2"], 0);
+    assert_marks(&text, &[("nodes", "ok")]);
+    assert_contains(&text, &["never reached n2"]);
 }
 
 fn nodes_that_never_serve_are_wrong() {

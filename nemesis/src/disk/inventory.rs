@@ -85,7 +85,7 @@ impl Inventory {
                 let path = directory.join(entry.file_name());
                 if metadata.is_dir() {
                     pending.push(path);
-                } else if metadata.is_file() {
+                } else if metadata.is_file() && may_hold_data(&path) {
                     let modified = metadata.modified()?.duration_since(UNIX_EPOCH);
                     let state = FileState::new(metadata.len(), modified.unwrap_or_default());
                     inventory.0.insert(path, state);
@@ -104,6 +104,7 @@ impl Inventory {
         for (path, number) in volume.walk() {
             if let Ok(inode) = volume.inode(number)
                 && let InodeKind::File(file) = &inode.kind
+                && may_hold_data(&path)
             {
                 let state = FileState::new(file.current().len(), inode.attributes.modified);
                 inventory.0.insert(path.clone(), state);
@@ -155,6 +156,12 @@ impl Inventory {
             Some(before) => now.differs_from(before) && now.modified != before.modified,
         })
     }
+}
+
+/// Returns false for the counters that every JVM keeps changing in `/tmp/hsperfdata_USER`.
+fn may_hold_data(path: &Path) -> bool {
+    let directory = path.parent().and_then(Path::file_name).unwrap_or_default();
+    !directory.as_encoded_bytes().starts_with(b"hsperfdata_")
 }
 
 /// Turns the error for a file that the running node has just removed into `None`.
@@ -218,6 +225,15 @@ mod tests {
             counts(&[("7.pid", "", 1)], &[("9.pid", "", 2)]),
             (true, false)
         );
+    }
+
+    #[test]
+    fn counters_of_a_jvm_are_not_stored_data() {
+        let [old, new] = ["0", "1"].map(|byte| byte.repeat(500));
+        for (path, is_data) in [("tmp/hsperfdata_kv/7", false), ("tmp/kv/7", true)] {
+            let counted = counts(&[(path, &old, 1)], &[(path, &new, 2)]);
+            assert_eq!(counted, (is_data, is_data), "{path}");
+        }
     }
 
     #[test]

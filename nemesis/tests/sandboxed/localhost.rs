@@ -58,6 +58,17 @@ fn check_in_namespaces(network: &dyn Network) {
     let localhost = Localhost::new(|conflict| panic!("{conflict}"));
     route_localhost(&localhost, network, None, None);
     check_all(network);
+    own_address_is_found_without_a_route(network);
+}
+
+/// The address is one for documentation, and connecting a datagram socket sends nothing.
+fn own_address_is_found_without_a_route(network: &dyn Network) {
+    let own = in_node(network, N2, || {
+        let socket = UdpSocket::bind(at("0.0.0.0", 0)).unwrap();
+        socket.connect(at("192.0.2.1", 80)).unwrap();
+        socket.local_addr().unwrap().ip()
+    });
+    assert_eq!(own, network.address(N2));
 }
 
 /// Runs each check with ports of its own, because a port stays with its node.

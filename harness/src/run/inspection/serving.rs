@@ -55,6 +55,8 @@ pub(super) struct Members {
     pub(super) writable: Vec<Node>,
     /// Whether the cluster stopped committing when it needed the unproven nodes.
     pub(super) has_missed_votes: bool,
+    /// The nodes that missed an early write for good, but may have got a later one.
+    late: Vec<Node>,
 }
 
 impl Members {
@@ -106,6 +108,7 @@ impl Members {
             services,
             writable,
             has_missed_votes: false,
+            late: Vec::new(),
         })
     }
 
@@ -184,7 +187,12 @@ impl Members {
             }
 
             reads = Some(Reads { marker, stale });
-            if !missed.is_empty() {
+
+            // Nodes that take a while to find each other get the next write, so give them one more.
+            let separate = self.with(|service| matches!(service, Service::Separate(_)));
+            if self.late.is_empty() && !separate.is_empty() {
+                self.late = separate;
+            } else if !missed.is_empty() {
                 break;
             }
         }
@@ -258,6 +266,14 @@ impl Members {
         }
 
         let result = InspectionResult::passed(NODES, parts.join("; "));
+        if !self.late.is_empty() {
+            return result.with_advice(format!(
+                "A write soon after the start never reached {}, which a run reports. If the nodes \
+                 need time to find each other, wait, as with `after_start = \"sleep 20\"`.",
+                listed(&self.late)
+            ));
+        }
+
         let mut unwritable = Vec::from_iter(self.services.keys().copied());
         unwritable.retain(|node| !self.writable.contains(node));
         if unwritable.is_empty() {
@@ -302,7 +318,8 @@ impl Members {
         Some(InspectionResult::wrong(NODES, detail).with_advice(
             "The cluster also stops without the node that serves, so the others have not joined. \
              If a node needs a command after each start, such as a join or an unseal, set \
-             `after_start`. If they are standbys that never take over, set `failover = false`.",
+             `after_start`. If only one node ever serves, make it the first, and set \
+             `failover = false`. A router and its storage nodes are different `roles`.",
         ))
     }
 }
@@ -346,6 +363,7 @@ mod tests {
             services: Node::first(3).zip(services).collect(),
             writable: Node::first(3).collect(),
             has_missed_votes,
+            late: Vec::new(),
         }
     }
 

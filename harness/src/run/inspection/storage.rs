@@ -35,6 +35,7 @@ pub(super) struct Storage {
     /// Whether the target declares that a crash may lose some acknowledged writes.
     pub(super) permits_loss: bool,
     pub(super) has_images: bool,
+    pub(super) has_literal_commands: bool,
     /// `None` if the nodes' disks are not visible.
     pub(super) disk_use: Option<DiskUse>,
     /// The files outside `{data}` that a node with an unused disk changed, largest first.
@@ -102,7 +103,7 @@ impl Storage {
             return InspectionResult::not_tested(DISK, &reason);
         }
 
-        let detail = "no node wrote to its faulty disk, `{data}`";
+        let detail = "no node wrote to its faulty disk";
         let fix = self.fix();
         match (survival, self.files()) {
             // Files that do not bring the data back are just logs.
@@ -134,6 +135,8 @@ impl Storage {
     fn fix(&self) -> &'static str {
         if self.has_images {
             "list its directory in `volumes`"
+        } else if self.has_literal_commands {
+            "make the nodes write below the project's directory, and flush what they write"
         } else {
             "pass `{data}` in the command, or set `workdir = \"{data}\"` for relative paths"
         }
@@ -154,6 +157,7 @@ mod tests {
             persists_nothing: false,
             permits_loss: false,
             has_images: false,
+            has_literal_commands: false,
             disk_use: Some(DiskUse {
                 used,
                 unused,

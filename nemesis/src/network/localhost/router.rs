@@ -86,6 +86,11 @@ impl Router {
                 break;
             };
             if call.number == libc::SYS_connect && protocol == Protocol::Udp {
+                // Programs learn their own address by connecting such a socket to a public host,
+                // which sends nothing. A node has no route there, so that would fail.
+                if let Some(own) = self.translator.stand_in_for(argument.address.ip()) {
+                    return argument.replace(own);
+                }
                 self.translator.connect_udp(call, argument.address);
             }
             // A port without an owner stays on the node's loopback interface, which refuses it.

@@ -218,6 +218,18 @@ impl Translator {
         }
     }
 
+    /// Returns the node's own address if `ip` is that of a host outside the cluster's network.
+    pub(super) fn stand_in_for(&self, ip: IpAddr) -> Option<Ipv4Addr> {
+        let own = self.address(self.node);
+        let IpAddr::V4(ip) = ip.to_canonical() else {
+            return None;
+        };
+        let is_in_cluster = ip.octets()[..3] == own.octets()[..3];
+        let is_local = ip.is_loopback() || ip.is_unspecified();
+        let is_group = ip.is_multicast() || ip.is_broadcast();
+        (!is_in_cluster && !is_local && !is_group).then_some(own)
+    }
+
     /// Records that the caller's buffer now has an address of its own node in place of 127.0.0.1.
     pub(in crate::network) fn note_own_address_written(&mut self) {
         self.replaced.insert(self.node, Ipv4Addr::LOCALHOST);

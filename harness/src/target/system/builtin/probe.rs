@@ -6,9 +6,11 @@
 use super::operation::fits;
 use super::routing::Observation;
 use super::service::{Arguments, Service, is_success};
+use super::table::Transport;
 use super::wire::Connection;
 use crate::target::parts::{Status, StatusProbe};
 use crate::target::{BoxFuture, NodeReport};
+use ordeal_nemesis::network::Namespace;
 use ordeal_workloads::internal::PROBE_KEY;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -31,6 +33,8 @@ pub(crate) struct BuiltInProbe {
     node: usize,
     timeout: Duration,
     connection: Connection,
+    /// The node's namespace, unless the cluster is external.
+    namespace: Option<Namespace>,
     /// The most recent write, which continues between polls, and the time at which it began.
     write: Option<(Instant, AbortOnDropHandle<()>)>,
 }
@@ -44,6 +48,7 @@ impl BuiltInProbe {
             service,
             node,
             timeout,
+            namespace: None,
             write: None,
         }
     }
@@ -79,25 +84,22 @@ impl BuiltInProbe {
         Some(report)
     }
 
-    /// Sends the status request, or only connects if there is none. Returns `None` if the node does
-    /// not serve.
+    /// Sends the status request, or only tests the port if there is none. Returns `None` if the
+    /// node does not serve.
     async fn ask(&mut self) -> Option<NodeReport> {
-        let service = &self.service;
+        let service = self.service.clone();
         let up = NodeReport {
             role: "up".to_owned(),
             ..NodeReport::default()
         };
         let Some(status) = &service.requests().status else {
-            let address = service.settings.addresses[self.node];
-            let connected = timeout(self.timeout, TcpStream::connect(address))
-                .await
-                .ok()?;
-            if connected.is_err() {
+            let is_listening = self.is_listening().await?;
+            if !is_listening {
                 // The process is gone, and its successor will not lead at first.
                 let mut routing = service.routing.lock();
                 routing.observe(self.node, Observation::RefusedWrite);
             }
-            return connected.is_ok().then_some(up);
+            return is_listening.then_some(up);
         };
 
         let route = (self.node, &mut self.connection);
@@ -111,6 +113,18 @@ impl BuiltInProbe {
             term: term.and_then(|term| term.parse().ok()).unwrap_or(0),
             ..up
         })
+    }
+
+    /// Returns whether the node accepts connections, unless that stays unclear.
+    async fn is_listening(&mut self) -> Option<bool> {
+        let address = self.service.settings.addresses[self.node];
+        // A hand-written server for lines may not survive a connection without a request.
+        if let (Transport::Line, Some(namespace)) = (self.service.api.transport, &self.namespace) {
+            let listening = namespace.listening_addresses().ok()?;
+            return Some(listening.iter().any(|it| it.port() == address.port()));
+        }
+        let connected = timeout(self.timeout, TcpStream::connect(address)).await;
+        Some(connected.ok()?.is_ok())
     }
 
     /// Starts a write whose outcome shows whether the node leads, unless that is known.
@@ -146,6 +160,10 @@ impl BuiltInProbe {
 impl StatusProbe for BuiltInProbe {
     fn poll(&mut self) -> BoxFuture<'_, Result<Option<Status>, String>> {
         Box::pin(async move { Ok(self.report().await.map(Status::from)) })
+    }
+
+    fn set_namespace(&mut self, namespace: Namespace) {
+        self.namespace = Some(namespace);
     }
 
     fn promote_primary(&mut self) -> BoxFuture<'_, Result<u64, String>> {

@@ -106,21 +106,19 @@ impl Bench {
         answers
     }
 
-    /// Sends each node a request with its own `arguments`, concurrently.
+    /// Sends each node a request with its own `arguments`. They go one at a time, so that a system
+    /// which mishandles concurrent writes gets as far as a run.
     pub(super) async fn try_each(
         &self,
         purpose: Purpose,
         arguments: Vec<(usize, Arguments)>,
     ) -> Vec<Trial> {
-        let start = |(node, arguments): &(usize, Arguments)| self.start(*node, purpose, arguments);
-        let started = Vec::from_iter(arguments.iter().map(start));
-
         let mut trials = Vec::new();
-        for ((node, arguments), request) in arguments.into_iter().zip(started) {
+        for (node, arguments) in arguments {
             trials.push(Trial {
                 node,
+                answer: self.ask(node, purpose, &arguments).await,
                 arguments,
-                answer: finish(request).await,
                 reads: Vec::new(),
             });
         }

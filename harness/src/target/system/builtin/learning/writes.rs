@@ -6,7 +6,7 @@ use super::bench::{Bench, Trial, describe};
 use super::laboratory::{Laboratory, LearningError};
 use std::collections::BTreeSet;
 
-/// Rounds of concurrent writes, one to each node.
+/// Rounds of writes, one to each node.
 pub(super) struct Writes(Vec<Vec<Trial>>);
 
 impl Writes {
