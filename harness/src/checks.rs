@@ -36,6 +36,7 @@ mod ruling;
 mod stalls;
 mod starvation;
 mod steps;
+mod sufficient_limit;
 mod survey;
 mod symptom;
 mod test_commands;
@@ -43,6 +44,7 @@ mod test_commands;
 mod tests;
 mod unfit_results;
 mod unhealed;
+mod unsettled;
 mod witness;
 
 pub(crate) use distinct::{identify_findings, new_occurrences};
@@ -143,6 +145,7 @@ pub(crate) fn verdict(run: &str, input: &Input<'_>) -> Result<Verdict, Failure> 
         with_known: None,
         build: record.build.clone(),
         limit: record.limit,
+        sufficient_limit: sufficient_limit::estimate(input.evidence),
         episode: None,
         interrupted: record.interrupted.clone(),
         signal: record.signal,

@@ -6,6 +6,7 @@ pub(crate) mod capacity;
 pub(crate) mod file_kind;
 pub(crate) mod guarantees;
 pub(crate) mod level;
+pub(crate) mod limit;
 pub(crate) mod names;
 pub(crate) mod notation;
 pub(crate) mod span;

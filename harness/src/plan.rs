@@ -96,7 +96,7 @@ use cluster::ClusterSettings;
 use injection::InjectionSettings;
 use ordeal_nemesis::Node;
 use ordeal_nemesis::disk::DEFAULT_CAPACITY;
-use ordeal_nemesis::internal::{FaultKind, FaultPlan, Forecast, ScheduledFault};
+use ordeal_nemesis::internal::{FaultKind, FaultPlan, Forecast, ScheduledFault, extension_factor};
 use ordeal_nemesis::planner::Nemesis;
 use ordeal_workloads::mix::RequestSettings;
 use ordeal_workloads::workload::Workload;
@@ -106,6 +106,7 @@ use site_limits::SiteLimits;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 /// The version of the plan format.
 pub(crate) const FORMAT: u32 = 1;
@@ -304,6 +305,12 @@ impl Plan {
             .chunks(1)
             .map(|episode| self.cluster.estimate(episode));
         Forecast::new(estimates.collect(), has_shares)
+    }
+
+    /// Returns the estimated time of all episodes, including the rounds that they may add.
+    pub(crate) fn episode_time(&self) -> Duration {
+        let episodes = self.faults.episodes();
+        self.cluster.estimate(episodes) * extension_factor(episodes)
     }
 
     /// Returns true if the plan must name a node that substitutes for the leader, because some

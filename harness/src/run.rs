@@ -18,7 +18,6 @@
 mod error;
 mod guard;
 mod interrupt;
-mod limit;
 mod runner;
 mod setting;
 mod shared_memory;
@@ -85,7 +84,6 @@ pub(crate) use error::{DeclarationError, RunError};
 pub(crate) use inspection::{Grade, InspectionResult, Outlook, inspect, schedule_declared};
 pub(crate) use interaction::Interaction;
 pub(crate) use interrupt::{Interrupt, on_signals};
-pub(crate) use limit::Limit;
 pub(crate) use session::SESSION_FILE;
 pub(crate) use setting::{RunSetting, Site};
 pub use site::{DeploymentRequest, Provider};

@@ -97,6 +97,9 @@ pub(crate) struct Verdict {
     /// The limit on the whole run, if it left no time for a part of the plan.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) limit: Option<Span>,
+    /// An estimate of the limit that has time for the whole plan, if `limit` had not.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) sufficient_limit: Option<Span>,
     /// The episode in which the violation happened, if the run has both.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) episode: Option<EpisodeRef>,
@@ -290,6 +293,12 @@ impl Verdict {
     pub(crate) fn was_ended_by_failure(&self) -> bool {
         self.cut_short()
             .is_some_and(|facts| facts.by == Cutoff::Failure)
+    }
+
+    /// Returns the share of a run that its limit ended before any part of the plan was tested.
+    pub(crate) fn share_if_limit_left_nothing(&self) -> Option<Share> {
+        let facts = self.cut_short()?;
+        (facts.by == Cutoff::Limit && facts.share.tested == 0).then_some(facts.share)
     }
 
     fn cut_short(&self) -> Option<CutShort> {

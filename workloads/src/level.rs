@@ -1,5 +1,6 @@
 //! The consistency levels of each workload, and the checks that apply at each level.
 
+mod final_reads;
 mod local_reads;
 mod prefix;
 
@@ -8,6 +9,7 @@ use crate::check::{Axis, CheckResult, Checker, HistoryCheck, HistoryError, Monit
 use crate::model_check::model_checker_at;
 use crate::workload::Workload;
 use crate::{counter, register};
+use final_reads::OnlyFinalReads;
 use local_reads::LocalReads;
 use ordeal_checker::budget::Budget;
 use ordeal_checker::check::{Level, ModelName};
@@ -186,6 +188,11 @@ fn check_at(check: HistoryCheck, levels: &Levels) -> HistoryCheck {
     match selected(workload, levels) {
         Some((Scale::Model(_, new_checker), level)) if axis == Axis::Consistency => {
             HistoryCheck::new(workload, axis, move || new_checker(Some(level)))
+        }
+        Some((Scale::FinalReads, Level::Eventual)) if axis == Axis::Consistency => {
+            HistoryCheck::new(workload, axis, move || {
+                Box::new(OnlyFinalReads::new(check.start()))
+            })
         }
         Some((Scale::Snapshots(axes), level))
             if axes.contains(&axis) && !level.implies(SNAPSHOTS) =>

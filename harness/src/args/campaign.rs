@@ -2,8 +2,8 @@
 
 use super::RESULTS;
 use crate::campaign::Shard;
+use crate::config::limit::Limit;
 use crate::config::span::Span;
-use crate::run::Limit;
 use clap::Args;
 use std::path::PathBuf;
 

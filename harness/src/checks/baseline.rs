@@ -6,6 +6,7 @@ use crate::custom::OperationKinds;
 use crate::evidence::Evidence;
 use crate::finding::facts::Baseline;
 use crate::plan::PlannedWorkers;
+use crate::time::clock::millis;
 use crate::time::latencies::is_timeout;
 use ordeal_checker::history::{EventKind, Time};
 use ordeal_workloads::Kind;
@@ -52,7 +53,10 @@ impl BaselineObserver {
             first_write: evidence.record.phases.first_write,
             has_shards: !evidence.shards.is_empty(),
             served: BTreeMap::new(),
-            counts: Baseline::default(),
+            counts: Baseline {
+                is_rate_lowest: evidence.plan.clients.rate <= 1,
+                ..Baseline::default()
+            },
         }
     }
 
@@ -97,7 +101,11 @@ impl BaselineObserver {
         if completion.kind != EventKind::Ok && !is_declined(completion) {
             let latency = Duration::from_nanos(completion.time.0.saturating_sub(invocation.time.0));
             self.counts.failed += 1;
-            self.counts.timed_out += u64::from(is_timeout(latency, *timeout));
+            if is_timeout(latency, *timeout) {
+                self.counts.timed_out += 1;
+                let longest = &mut self.counts.longest_timeout_ms;
+                *longest = millis(*timeout).max(*longest);
+            }
         }
     }
 

@@ -79,6 +79,9 @@ pub(crate) fn diagnose<'a, E, I: Iterator<Item = Result<Event, E>>>(
     let excerpt = Excerpt::read(&anomalies, history)?;
     for diagnosis in &mut diagnoses {
         diagnosis.refine(&excerpt);
+        if verdict.convergence.is_some() {
+            diagnosis.refine_after_convergence(&excerpt);
+        }
     }
     Ok(diagnoses)
 }
@@ -226,6 +229,37 @@ impl<'a> Diagnosis<'a> {
             self.kind = AnomalyKind::StaleRead;
             self.writes = Vec::new();
         }
+    }
+
+    /// Renames a stale final read in a run that has waited for the nodes to agree. Staleness was
+    /// permitted until then, so the violation is the state in which the nodes have remained.
+    fn refine_after_convergence(&mut self, excerpt: &Excerpt) {
+        if self.kind != AnomalyKind::StaleRead {
+            return;
+        }
+
+        // These checks report a write as stale only if another final read has it.
+        let is_final_read_of_set =
+            |it: &Event| it.f == "read-set" && it.phase.as_deref() == Some("final");
+        let is_of_set = excerpt.invocations(self.anomaly).any(is_final_read_of_set);
+        if self.axis == Axis::Durability || is_of_set {
+            self.kind = AnomalyKind::DivergentReads;
+            return;
+        }
+
+        let on_key = excerpt.on_key(self.anomaly).iter();
+        let is_final_read = |it: &&Operation| it.is_final() && it.invocation.f == "read";
+        let reads = Vec::from_iter(on_key.filter(is_final_read));
+        let is_observer = |it: &&&Operation| self.proved_by.first() == Some(&it.invocation.index);
+        let Some(seen) = reads.iter().find(is_observer).and_then(|it| it.success()) else {
+            return;
+        };
+        let mut results = reads.iter().filter_map(|read| read.success());
+        self.kind = if results.any(|other| other.value != seen.value) {
+            AnomalyKind::DivergentReads
+        } else {
+            AnomalyKind::WrongFinalValue
+        };
     }
 
     /// Takes the kind from a proof about the operations on the anomaly's key, if there is a proof.

@@ -203,6 +203,18 @@ pub(crate) const EXCUSES: &[Excuse] = &[
         applies: recovery_cut_short,
     },
     Excuse {
+        name: "convergence_cut_short",
+        effect: Undecided,
+        manual: [
+            "A violation that needs a final read on which the nodes did not agree, if `--limit` \
+             ended the wait for convergence. Not a write that every node lacks, or a value that no \
+             client wrote",
+            "In the final reads",
+            "The nodes did not get their whole bound, and may only lag",
+        ],
+        applies: convergence_cut_short,
+    },
+    Excuse {
         name: "other_members",
         effect: Undecided,
         manual: [
@@ -588,6 +600,12 @@ fn starved_machine(symptom: Symptom<'_>, circumstances: Circumstances<'_>) -> Op
         _ => None,
     };
     overload.map(Ground::Overload)
+}
+
+/// Applies to a difference between the nodes that more time might have removed.
+fn convergence_cut_short(symptom: Symptom<'_>, circumstances: Circumstances<'_>) -> Option<Ground> {
+    let wait = circumstances.evidence?.record.convergence?;
+    (matches!(symptom, Symptom::PossibleLag) && wait.is_cut_short).then_some(Ground::Plain)
 }
 
 /// Applies to a violation in the history if the replicas lacked the CPU time to agree before the

@@ -5,6 +5,7 @@
 //! is repeated with those operations treated as indeterminate, and the second result counts.
 
 use super::corrupt_reads::CorruptReads;
+use super::unsettled::FinalReads;
 use super::{History, Input};
 use crate::config::guarantees::Guarantees;
 use crate::config::span::Intervals;
@@ -114,7 +115,46 @@ pub(super) fn check_variant(
     )
 }
 
+/// Runs the checks. If the limit ended the wait for convergence, discounts what may be lag.
 fn check(
+    evidence: &Evidence,
+    history: History<'_>,
+    workload: &dyn Workload,
+    budget: &Budget,
+    guarantees: &Guarantees,
+    doubted_codes: &BTreeSet<&str>,
+) -> Result<WorkloadResults, Failure> {
+    let check = |history: History<'_>| {
+        check_with_loss_window(
+            evidence,
+            history,
+            workload,
+            budget,
+            guarantees,
+            doubted_codes,
+        )
+    };
+    let has_failed = |finding: &Finding| finding.validity == Validity::Invalid;
+    let mut all = check(history)?;
+    let is_cut_short = evidence
+        .record
+        .convergence
+        .is_some_and(|it| it.is_cut_short);
+    if !is_cut_short || !all.all_findings().any(has_failed) {
+        return Ok(all);
+    }
+
+    let reads = FinalReads::of(evidence, history)?;
+    let settled = check(&|| Ok(reads.hide_unsettled(history()?)))?;
+    for ((_, result), (_, settled)) in all.results.iter_mut().zip(settled.results) {
+        if has_failed(&result.finding) {
+            reads.discount_lag(result, settled);
+        }
+    }
+    Ok(all)
+}
+
+fn check_with_loss_window(
     evidence: &Evidence,
     history: History<'_>,
     workload: &dyn Workload,

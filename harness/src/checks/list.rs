@@ -7,6 +7,7 @@
 use super::ruling::{Ruling, worst};
 use super::survey::{Observer, Survey};
 use super::symptom::Symptom;
+use super::unsettled::may_be_lag;
 use super::{
     assertions, conditions, coverage, final_reads, page_cache, progress, starvation, steps,
     test_commands, unfit_results,
@@ -148,7 +149,7 @@ pub(super) fn findings(
             Maybe(function) => found.extend(function(survey)),
             Observed(_) => found.extend(survey.observed(check)),
             Fsyncs(axis) => {
-                let own = input.results.findings(axis);
+                let own = input.results.findings(axis).filter(|it| !may_be_lag(it));
                 let faults = &input.evidence.record.faults;
                 found.extend(page_cache::finding(axis, own, faults, input.history)?);
             }
@@ -159,7 +160,12 @@ pub(super) fn findings(
     // coverage is a defect of the run, not a failure of the target.
     for finding in &mut found {
         if axis != Coverage && finding.validity == Validity::Invalid {
-            let ruling = Ruling::on(Symptom::Violation(axis), survey.evidence);
+            let symptom = if may_be_lag(finding) {
+                Symptom::PossibleLag
+            } else {
+                Symptom::Violation(axis)
+            };
+            let ruling = Ruling::on(symptom, survey.evidence);
             finding.validity = ruling.validity();
             rulings.push(ruling);
         }

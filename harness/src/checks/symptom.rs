@@ -55,6 +55,8 @@ pub(crate) enum Symptom<'a> {
     },
     /// A check of this axis is invalid.
     Violation(Axis),
+    /// A check is invalid only because of final reads on which the nodes did not agree.
+    PossibleLag,
 }
 
 /// A period in which a node received requests continually, and answered none.
@@ -99,7 +101,9 @@ impl Symptom<'_> {
             Symptom::Stall(_) | Symptom::StallUntilRestart { .. } => SymptomKind::Stall,
             Symptom::Outage { .. } => SymptomKind::Outage,
             Symptom::FailedExpectation { .. } => SymptomKind::FailedExpectation,
-            Symptom::ViolationAfterDamage { .. } | Symptom::Violation(_) => SymptomKind::Violation,
+            Symptom::ViolationAfterDamage { .. } | Symptom::Violation(_) | Symptom::PossibleLag => {
+                SymptomKind::Violation
+            }
         }
     }
 
@@ -121,7 +125,9 @@ impl Symptom<'_> {
             | Symptom::StallUntilRestart { since, .. } => Some(since),
             Symptom::Outage { outage, .. } => Some(Time(outage.start_ns)),
             Symptom::FailedExpectation { step, .. } => Some(Time(step.time_ns)),
-            Symptom::ViolationAfterDamage { .. } | Symptom::Violation(_) => None,
+            Symptom::ViolationAfterDamage { .. } | Symptom::Violation(_) | Symptom::PossibleLag => {
+                None
+            }
         }
     }
 

@@ -7,6 +7,7 @@
 
 use super::doctor::row_text;
 use super::{build, private_directories};
+use crate::config::limit::Limit;
 use crate::config::span::Span;
 use crate::evidence::Rerun;
 use crate::failure::Failure;
@@ -15,8 +16,8 @@ use crate::plan::{
     BackendChoices, DiskSetting, MachineAdapter, Plan, ResolvedPlan, SandboxSetting,
 };
 use crate::run::{
-    DeclarationError, DiskKind, ExternalSite, FirstViolation, Interrupt, Isolation, Limit,
-    LocalSite, ProvidedSite, Provider, RunSetting, Site,
+    DeclarationError, DiskKind, ExternalSite, FirstViolation, Interrupt, Isolation, LocalSite,
+    ProvidedSite, Provider, RunSetting, Site,
 };
 use crate::store::{PROCESSES_FILE, ProcessIdentity, RunDirectory, RunProcesses, StoreError};
 use crate::target::Targets;
@@ -97,6 +98,7 @@ pub(super) fn set_up(
 
     let build = build::identify(&plan, &parts, options.limit)?;
     let directory = create_directory(options.results, &mut plan, processes)?;
+    let needs_convergence = plan.checks.guarantees.needs_convergence();
     let recovery_bound = plan.phases.recovery_bound;
     let resolved = ResolvedPlan { plan, backends };
     directory.write("plan.toml", resolved.to_toml().as_bytes())?;
@@ -112,7 +114,9 @@ pub(super) fn set_up(
         violation: FirstViolation::default(),
         build,
         known: Vec::new(),
-        limit: options.limit.map(|total| Limit::new(total, recovery_bound)),
+        limit: options
+            .limit
+            .map(|total| Limit::new(total, recovery_bound, needs_convergence)),
         rerun: Rerun::default(),
         is_verbose: false,
         interaction: None,

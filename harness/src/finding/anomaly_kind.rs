@@ -192,6 +192,11 @@ impl AnomalyKind {
         }
     }
 
+    /// Returns true for a wrong state in which the nodes remained after they had time to agree.
+    pub(crate) fn is_final_state(&self) -> bool {
+        matches!(self, Self::DivergentReads | Self::WrongFinalValue)
+    }
+
     /// Returns true if an acknowledged write is permanently missing.
     pub(crate) fn is_loss(&self) -> bool {
         matches!(

@@ -5,7 +5,6 @@ use super::backends::{BackendChoices, SandboxSetting};
 use super::external::ExternalFaults;
 use super::faults::Faults;
 use ordeal_checker::render::{counted, grouped};
-use ordeal_nemesis::internal::extension_factor;
 use ordeal_workloads::WorkloadName;
 use std::fmt;
 
@@ -216,8 +215,7 @@ impl Header<'_> {
 
         // The length of episodes depends on the system, so the header shows a range from half to
         // one and a half times the estimate. The minimum of 2 s keeps that range above zero.
-        let estimate = self.plan.cluster.estimate(episodes) * extension_factor(episodes);
-        let seconds = estimate.as_secs().max(2);
+        let seconds = self.plan.episode_time().as_secs().max(2);
         let shortest = seconds / 2;
         let longest = seconds * 3 / 2;
         format!("about {shortest} to {longest} s of faults (at most {time})")

@@ -49,7 +49,11 @@ pub(super) fn notes(verdict: &Verdict) -> Vec<(&'static str, String)> {
         BTreeSet::from_iter(new.iter().filter_map(|finding| finding.near_miss.clone()));
     notes.extend(near_misses.into_iter().map(|text| ("near miss", text)));
     if let Some(limit) = verdict.limit {
-        notes.push(("limit", format!("{limit} left no time for the whole plan")));
+        let enough = verdict.sufficient_limit;
+        let advice =
+            enough.map_or_else(String::new, |it| format!("; --limit {it} should be enough"));
+        let text = format!("{limit} left no time for the whole plan{advice}");
+        notes.push(("limit", text));
     }
     notes
 }

@@ -105,7 +105,7 @@ impl<'a> Narrator<'_, 'a> {
         let clause = match (AnomalyKind::named(&self.anomaly.kind), write) {
             (AnomalyKind::NotLinearizable, _) => {
                 return Some(match prove(self.anomaly, self.witnesses, history) {
-                    Some((observer, proof)) => self.proved(observer, proof),
+                    Some((observer, proof)) => self.proved(kind, observer, proof),
                     None => self.unexplained(observer),
                 });
             }
@@ -117,8 +117,13 @@ impl<'a> Narrator<'_, 'a> {
             {
                 return Some(self.duplicate(write, observer));
             }
-            (AnomalyKind::WrongSum, None) if kind.is_loss() || *kind == AnomalyKind::StaleRead => {
+            (AnomalyKind::WrongSum, None)
+                if kind.is_loss() || kind.is_final_state() || *kind == AnomalyKind::StaleRead =>
+            {
                 ", which is less than the sum of the acknowledged additions"
+            }
+            (stored, _) if kind.is_final_state() && stored != *kind => {
+                return self.missing_write(kind);
             }
             (AnomalyKind::StaleRead, _) if is_transaction => return self.stale_transaction(),
             _ if kind.is_loss() && observer.invocation.f == "enqueue" => {
@@ -172,7 +177,7 @@ impl<'a> Narrator<'_, 'a> {
     }
 
     /// States how `proof` shows that the result of `observer` is impossible.
-    fn proved(&self, observer: &'a Operation, proof: Proof<'a>) -> Claim<'a> {
+    fn proved(&self, kind: &AnomalyKind, observer: &'a Operation, proof: Proof<'a>) -> Claim<'a> {
         let clause = match proof {
             Proof::AppliedTwice(write) => return self.duplicate(write, observer),
             Proof::Stale(newer) => self.after(newer),
@@ -197,7 +202,10 @@ impl<'a> Narrator<'_, 'a> {
             }
         };
         let text = format!("{}, {clause}", self.response(observer));
-        Claim::new(&proof.kind(observer), &text, observer, proof.other())
+        // The proof does not know whether the nodes have had time to agree.
+        let proved = proof.kind(observer);
+        let kind = if kind.is_final_state() { kind } else { &proved };
+        Claim::new(kind, &text, observer, proof.other())
     }
 
     /// States when `newer` showed that a value had been replaced.

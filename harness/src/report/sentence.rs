@@ -10,7 +10,7 @@ use crate::finding::anomaly_kind::AnomalyKind;
 use crate::finding::axis::Axis;
 use crate::finding::check::Check;
 use crate::finding::details;
-use crate::finding::facts::CommandCoverage;
+use crate::finding::facts::{CommandCoverage, ShareUnit};
 use crate::verdict::{AxisVerdict, Exit, NotExercised, Verdict};
 use ordeal_checker::finding::{Anomaly, Finding};
 use ordeal_checker::render::grouped;
@@ -54,9 +54,24 @@ pub(super) fn headline(verdict: &Verdict) -> String {
         Exit::NoProgress if has_failed(Check::Expectations) => "an expectation failed",
         Exit::NoProgress if has_failed(Check::Availability) => "too few operations succeeded",
         Exit::NoProgress => "the cluster stopped making progress",
-        _ => return format!("{NO_VIOLATIONS}{scope}, but {}", undecided_reason(verdict)),
+        _ => return undecided_headline(verdict, &scope),
     };
     reason.to_owned()
+}
+
+/// Summarizes a run that has neither passed nor failed. If its limit left no time to test anything,
+/// the absence of violations means nothing, so the headline names only the limit.
+fn undecided_headline(verdict: &Verdict, scope: &str) -> String {
+    let Some((limit, share)) = verdict.limit.zip(verdict.share_if_limit_left_nothing()) else {
+        return format!("{NO_VIOLATIONS}{scope}, but {}", undecided_reason(verdict));
+    };
+    let part = match share.unit {
+        ShareUnit::Episodes | ShareUnit::Rounds => "episode",
+        ShareUnit::Seconds => "fault",
+    };
+    let enough = verdict.sufficient_limit;
+    let advice = enough.map_or_else(String::new, |enough| format!("; try --limit {enough}"));
+    format!("--limit {limit} left no time to test any {part}{advice}")
 }
 
 /// Summarizes a run with a violation. If the first reported anomaly is a broken protocol invariant,

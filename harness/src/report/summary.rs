@@ -125,6 +125,8 @@ impl Summary {
         let durability = &verdict.durability;
         let about_findings = super::findings::notes(verdict).into_iter().map(Note::from);
         let mut notes = Vec::from_iter(about_findings.chain(notes(verdict)));
+        let advice = failing_baseline(verdict).map(|baseline| ("advice", baseline.advice()));
+        notes.extend(advice.map(|note| Note::from(note).about(Topic::Advice)));
         notes.extend(hints::notes(verdict));
         let untested = verdict.not_exercised.iter();
         let untested = untested.flat_map(|missing| not_exercised(missing, &verdict.guarantees));
@@ -144,7 +146,7 @@ impl Summary {
             exit: verdict.status(),
             exit_code: Some(verdict.exit_status().code()),
             headline: match failing_baseline(verdict) {
-                Some(baseline) => format!("{}, but {baseline}", headline(verdict)),
+                Some(baseline) => format!("{}; {baseline}", headline(verdict)),
                 None => headline(verdict),
             },
             notes,
@@ -502,10 +504,11 @@ fn durability_line(axis: &AxisVerdict, consistency: &AxisVerdict) -> Option<Stat
     };
 
     let writes = counted(acknowledged, "acknowledged write");
-    let mut parts = vec![format!(
-        "{} of {writes} missing in the final reads",
-        grouped(lost)
-    )];
+    // The counts cover only the writes that a final read has tested.
+    let mut parts = vec![match (lost, acknowledged) {
+        (0, 0) => "the final reads tested no write".to_owned(),
+        _ => format!("{} of {writes} missing in the final reads", grouped(lost)),
+    }];
 
     // The final reads see only the last value of a register. If a register is not linearizable, "0
     // missing" could mislead, so the line says what the count cannot show.

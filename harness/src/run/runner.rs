@@ -273,6 +273,12 @@ impl<'a> Runner<'a> {
     async fn final_reads(&mut self) -> Result<(), RunError> {
         let phase = FinalReads::new(&self.run, &mut self.probers, &self.record);
         self.record.convergence = phase.execute(&mut self.workers).await?;
+
+        let setting = self.run.setting;
+        let is_wait_cut_short = self.record.convergence.is_some_and(|it| it.is_cut_short);
+        if is_wait_cut_short || setting.time_for_requests() == Some(Duration::ZERO) {
+            self.record.limit = setting.total_limit();
+        }
         Ok(())
     }
 

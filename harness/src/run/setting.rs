@@ -5,10 +5,10 @@ use super::deployment::{Deployment, ExitHandler};
 use super::error::{DeclarationError, RunError};
 use super::interaction::Interaction;
 use super::interrupt::Interrupt;
-use super::limit::Limit;
 use super::live::Live;
 use super::load_monitor::CpuMeter;
 use super::watch::FirstViolation;
+use crate::config::limit::Limit;
 use crate::config::span::Span;
 use crate::evidence::Rerun;
 use crate::finding::known::KnownEntry;
@@ -77,6 +77,12 @@ impl RunSetting {
     pub(super) fn time_for_warm_up_step(&self, wanted: Duration) -> Duration {
         let left = self.time_for_faults();
         left.map_or(wanted, |left| wanted.min(left.mul_f64(WARM_UP_STEP_SHARE)))
+    }
+
+    /// Returns the time that the limit leaves for requests, or `None` without a limit.
+    pub(super) fn time_for_requests(&self) -> Option<Duration> {
+        let end = self.limit?.requests_end();
+        Some(end.saturating_sub(self.clock.elapsed()))
     }
 
     /// Returns a function that reports whether the limit leaves no time for another request.

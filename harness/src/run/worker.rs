@@ -72,6 +72,15 @@ pub(crate) struct WorkerContext {
     pub(crate) has_unknown_responder: Arc<AtomicBool>,
 }
 
+/// Describes a request with the timeout `deadline` that got no response during `wait`.
+fn timeout_message(wait: Duration, deadline: Duration) -> String {
+    if wait < deadline {
+        format!("--limit ended the request after {} ms", wait.as_millis())
+    } else {
+        format!("no response within {deadline:?}")
+    }
+}
+
 impl WorkerContext {
     /// Returns `wait`, or less if the run's limit requires that.
     fn within_limit(&self, wait: Duration) -> Duration {
@@ -253,9 +262,19 @@ impl ClientSession {
         read: &Request,
         phase: RunPhase,
     ) -> Result<Option<Value>, ClientError> {
+        self.peek_within(read, phase, Duration::MAX).await
+    }
+
+    /// Does the same as [`Self::peek`], but waits at most `longest` for the response.
+    pub(super) async fn peek_within(
+        &mut self,
+        read: &Request,
+        phase: RunPhase,
+        longest: Duration,
+    ) -> Result<Option<Value>, ClientError> {
         let deadline = self.context.deadline(read);
         let mut client = self.client_for(read, phase, deadline).await?;
-        let wait = self.context.within_limit(deadline);
+        let wait = self.context.within_limit(deadline.min(longest));
         let reply = timeout(wait, client.invoke_request(read)).await;
         if let Ok(Outcome::Ok(result)) = reply.map(|reply| reply.outcome) {
             self.client = Some((deadline, client));
@@ -306,7 +325,7 @@ impl ClientSession {
         let responder = responder_ip
             .map(|ip| self.context.node_index(ip))
             .transpose()?;
-        let timed_out = |_| Reply::info("TIMEOUT", format!("no response within {deadline:?}"));
+        let timed_out = |_| Reply::info("TIMEOUT", timeout_message(wait, deadline));
         let is_read = self.context.kinds.kind(request.f, &request.value) == Kind::Read;
         let reply = reply.unwrap_or_else(timed_out).harmless_if(is_read);
         self.record(

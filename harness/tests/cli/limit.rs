@@ -1,14 +1,19 @@
 //! `--limit` bounds a whole run, and gives a verdict on what fitted into it.
 
-use crate::script::{assert_contains, assert_exit};
-use crate::simulation::{Behavior, LOCAL_READS};
+use crate::script::{assert_contains, assert_exit, timed};
+use crate::simulation::{Behavior, LOCAL_READS, NO_STORAGE};
 use crate::{Array, Results, stdout, words};
+use std::process::Output;
 use std::time::Duration;
 
 tests! {
     limit_cuts_the_episodes_short_and_keeps_the_verdict,
     limit_that_cuts_recovery_short_is_no_violation,
     limit_that_cuts_convergence_short_keeps_the_differences,
+    write_that_every_node_lacks_is_lost_despite_a_short_wait,
+    nodes_that_differ_after_the_whole_wait_have_diverged,
+    limit_without_time_for_an_episode_is_named_first,
+    request_that_the_limit_ends_is_not_called_slow,
     every_headline_names_the_share_of_a_short_run,
     run_below_the_minimum_is_undecided,
     schedule_names_its_share_of_the_time,
@@ -137,4 +142,77 @@ fn limit_that_cuts_convergence_short_keeps_the_differences() {
     assert_eq!(convergence["is_cut_short"], true, "{convergence}");
     let words = format!("differed on {differing} reads");
     assert_contains(&stdout(&output), &[&words, "--limit"]);
+    assert_eq!(results.verdict()["sufficient_limit"], "2m");
+}
+
+/// Runs `flags` on a cluster with local reads, whose followers stop applying writes.
+fn run_lagging(results: &Results, flags: &str) -> Output {
+    let behavior = Behavior {
+        lags_from: Some(Duration::from_secs(1)),
+        ..Behavior::with(LOCAL_READS)
+    };
+    let plan = results.plan("guarantees.reads = 'local'");
+    let flags = format!("{plan} --nemesis none --nodes 3 --rate 30 --time 3s {flags}");
+    results.simulate_with(behavior, &words(&flags))
+}
+
+fn nodes_that_differ_after_the_whole_wait_have_diverged() {
+    for workload in ["register", "set", "counter"] {
+        let results = Results::new();
+        let output = run_lagging(&results, &format!("--workload {workload} --limit 10s"));
+        assert_exit(&output, 2);
+        let verdict = results.verdict();
+        assert_eq!(verdict["excuses"][0]["excuse"], "convergence_cut_short");
+
+        let limit = verdict["sufficient_limit"].as_str().unwrap();
+        let output = run_lagging(&results, &format!("--workload {workload} --limit {limit}"));
+        assert_exit(&output, 1);
+        let text = stdout(&output);
+        assert_contains(&text, &["Divergent final reads"]);
+        assert!(!text.to_lowercase().contains("stale read"), "{text}");
+    }
+}
+
+fn write_that_every_node_lacks_is_lost_despite_a_short_wait() {
+    let results = Results::new();
+    let behavior = Behavior {
+        lags_from: Some(Duration::from_secs(3)),
+        defects: vec![LOCAL_READS, NO_STORAGE],
+        ..Behavior::default()
+    };
+    let settings = "guarantees.reads = 'local'\nnodes = 3\ntime = '4s'\nrate = 50";
+    let plan = results.plan(&timed(settings, &[(500, 100, "kill all")]));
+    let flags = format!("{plan} --workload set --limit 12s");
+    let output = results.simulate_with(behavior, &words(&flags));
+    assert_exit(&output, 1);
+
+    let verdict = results.verdict();
+    assert_eq!(verdict["convergence"]["is_cut_short"], true);
+    let mut findings = verdict["findings"].items().iter();
+    assert!(findings.all(|it| it["kind"] == "lost write"), "{verdict}");
+}
+
+fn limit_without_time_for_an_episode_is_named_first() {
+    let results = Results::new();
+    let behavior = Behavior {
+        latency: Duration::from_secs(2),
+        ..Behavior::default()
+    };
+    let output = results.simulate_with(behavior, &words("--limit 15s --op-timeout 5s --rate 1"));
+    assert_exit(&output, 2);
+    let headline = "UNDECIDED: --limit 15s left no time to test any episode; try --limit ";
+    assert_contains(&stdout(&output), &[headline]);
+}
+
+fn request_that_the_limit_ends_is_not_called_slow() {
+    let results = Results::new();
+    let behavior = Behavior {
+        stall: Duration::from_secs(3)..Duration::from_secs(99),
+        ..Behavior::default()
+    };
+    let flags = "--nemesis none --time 3s --limit 10s --op-timeout 20s";
+    results.simulate_with(behavior, &words(flags));
+    let history = results.read("history.jsonl");
+    let last = history.lines().last().unwrap();
+    assert_contains(last, &["--limit ended the request after"]);
 }

@@ -9,10 +9,14 @@ use crate::check::{CheckResult, Checker, HistoryError};
 use crate::operation::Key;
 use crate::validation::register_op;
 use ordeal_checker::budget::Budget;
+use ordeal_checker::finding::Details;
 use ordeal_checker::history::{Event, EventKind, Process};
 use ordeal_checker::model::RegisterOp;
+use ordeal_checker::render::counted;
+use serde::Serialize;
 use serde_json::Value;
 use std::collections::{BTreeMap, VecDeque};
+use std::fmt;
 
 /// A checker of registers that permits stale reads before the final phase.
 pub(super) struct LocalReads {
@@ -23,6 +27,24 @@ pub(super) struct LocalReads {
     /// The events that `checker` has yet to see. A read may return the value of a write that has
     /// not completed, and then holds back the history until it is known whether that write fails.
     held: VecDeque<HeldEvent>,
+    /// The number of reads that were checked here, and hidden from `checker`.
+    hidden: u64,
+}
+
+/// The `details` of a finding for which no read but the local ones succeeded.
+#[derive(Serialize)]
+struct OnlyLocalReads {
+    local_reads: u64,
+}
+
+impl fmt::Display for OnlyLocalReads {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let reads = counted(self.local_reads, "local read");
+        write!(
+            f,
+            "{reads} returned a permitted value, but no final read succeeded"
+        )
+    }
 }
 
 #[derive(Clone, Copy, Default)]
@@ -52,6 +74,7 @@ impl LocalReads {
             pending: BTreeMap::new(),
             writes: BTreeMap::new(),
             held: VecDeque::new(),
+            hidden: 0,
         }
     }
 
@@ -117,6 +140,7 @@ impl LocalReads {
 
             // A failed read constrains nothing.
             if is_hidden {
+                self.hidden += 1;
                 held.event.kind = EventKind::Fail;
                 held.event.value = Value::Null;
             }
@@ -156,6 +180,17 @@ impl Checker for LocalReads {
         if let Some(property) = &mut result.finding.property {
             property.push_str(" with local reads");
         }
+
+        // The checker has taken the hidden reads for failures, which its finding must not repeat.
+        let (finding, local_reads) = (&mut result.finding, self.hidden);
+        if let Some(operations) = &mut finding.counts.operations {
+            *operations += local_reads;
+        }
+        let reason = finding.details.fields()["type"].as_str();
+        let lacks_results = matches!(reason, Some("unanswered_reads" | "no_completed_operations"));
+        if lacks_results && local_reads > 0 {
+            finding.details = Details::new(&OnlyLocalReads { local_reads });
+        }
         result
     }
 }
@@ -192,6 +227,19 @@ mod tests {
         ] {
             let events = script(&format!("1 write k1 1; 1 write k1 2; {rest}"));
             assert_eq!(check(&events), expected, "{rest}");
+        }
+    }
+
+    #[test]
+    fn local_reads_are_not_reported_as_failures() {
+        for (text, operations) in [("1 write k1 1; 1 read k1 → 1", 2), ("1 read k1", 1)] {
+            let checker = Box::new(LocalReads::new(consistency(None)));
+            let finding = run(checker, &script(text), &DEFAULT_BUDGET)
+                .unwrap()
+                .finding;
+            let summary = finding.details.to_string();
+            assert!(summary.starts_with("1 local read returned"), "{summary}");
+            assert_eq!(finding.counts.operations, Some(operations));
         }
     }
 

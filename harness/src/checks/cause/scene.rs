@@ -101,7 +101,7 @@ impl<'a> Scene<'a> {
         if let Some(blocked) = blocked.and_then(|index| witnesses.get(index)) {
             operations.retain(|it| it.index != blocked.index && it.completed <= blocked.completed);
             operations.insert(0, blocked);
-        } else if diagnosis.kind == AnomalyKind::StaleRead {
+        } else if diagnosis.kind == AnomalyKind::StaleRead || diagnosis.kind.is_final_state() {
             operations.sort_by_key(|it| it.writes());
         }
 

@@ -41,6 +41,7 @@ pub(crate) fn may_become(early: &AnomalyKind, last: &AnomalyKind) -> bool {
     let may_be_refined = match early {
         NotLinearizable | NotSequential | NotSerializable => side_effects(last).contains(early),
         WrongSum => side_effects(last).contains(early) || *last == StaleRead,
+        StaleRead => last.is_final_state(),
         // If a client writes the value later, the read turns out to have come before its write.
         ReadOfUnwrittenValue => *last == FutureRead,
         _ => false,

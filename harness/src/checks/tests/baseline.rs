@@ -30,3 +30,25 @@ fn fault_explains_failures_until_their_own_shard_has_served_again() {
     assert_eq!(unexplained_failures(2000..10_000), Some(0));
     assert_eq!(unexplained_failures(9000..10_000), Some(5));
 }
+
+#[test]
+fn advice_names_only_settings_that_can_help() {
+    for (timed_out, longest_timeout_ms, is_rate_lowest, expected) in [
+        (9, 1000, false, [true, true]),
+        (9, 1000, true, [true, false]),
+        (9, 10_000, false, [false, true]),
+        (9, 10_000, true, [false, false]),
+        (0, 0, true, [false, false]),
+    ] {
+        let baseline = Baseline {
+            operations: 16,
+            failed: 9,
+            timed_out,
+            longest_timeout_ms,
+            is_rate_lowest,
+        };
+        let advice = baseline.advice();
+        let named = ["--op-timeout", "--rate"].map(|flag| advice.contains(flag));
+        assert_eq!(named, expected, "{advice}");
+    }
+}

@@ -150,6 +150,18 @@ const EXAMPLES: &[(&str, u8, Example)] = &[
         run.record().phases.last_heal = Time(10_000 * MS);
         wait_for_cpu(run, 9000, pick(is_covered, 99, 12));
     }),
+    ("convergence_cut_short", 1, |run, is_covered| {
+        let finding = &mut run.own.as_mut().unwrap()[1];
+        finding.validity = Validity::Invalid;
+        let facts = json!({ "certain": u8::from(!is_covered), "possible_lag": 1 });
+        finding.details = ordeal_checker::finding::Details::new(&facts);
+        run.record().convergence = Some(Convergence {
+            elapsed_ms: 5000,
+            differing_reads: 1,
+            unanswered_reads: None,
+            is_cut_short: true,
+        });
+    }),
     ("starved_convergence", 1, |run, is_covered| {
         run.own.as_mut().unwrap()[1].validity = Validity::Invalid;
         wait_for_cpu(run, 12_000, 99);

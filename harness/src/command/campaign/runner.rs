@@ -13,12 +13,12 @@ use crate::campaign::{
     self, Campaign, Case, CaseOutcome, CheckedChild, ChildOptions, ChildRun, JOURNAL, JobResult,
     Journal, Parallelism, RunPool, STATE, State,
 };
+use crate::config::limit::Limit;
 use crate::config::span::Span;
 use crate::evidence::StoredRun;
 use crate::failure::Failure;
 use crate::output::console::print_error_line;
 use crate::report::campaign as report;
-use crate::run::Limit;
 use crate::store::confined;
 use crate::verdict::{Exit, Verdict};
 use ordeal_checker::render::counted;

@@ -188,6 +188,16 @@ pub(crate) struct Baseline {
     pub(crate) failed: u64,
     /// The number of the `failed` operations that lasted until their timeout.
     pub(crate) timed_out: u64,
+    /// The longest of the timeouts that expired.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub(crate) longest_timeout_ms: u64,
+    /// Whether the request rate cannot be lowered.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_rate_lowest: bool,
+}
+
+fn is_zero(number: &u64) -> bool {
+    *number == 0
 }
 
 impl Baseline {

@@ -31,8 +31,10 @@ const EFFECTS_OF_STALENESS: [AnomalyKind; 5] = [
 ];
 
 /// What clients also see if the write is permanently lost.
-const EFFECTS_OF_LOSS: [AnomalyKind; 13] = [
+const EFFECTS_OF_LOSS: [AnomalyKind; 15] = [
     StaleRead,
+    DivergentReads,
+    WrongFinalValue,
     StaleCompareAndSet,
     ResurrectedValue,
     IncompatibleOrder,
@@ -51,7 +53,8 @@ const EFFECTS_OF_LOSS: [AnomalyKind; 13] = [
 pub(crate) fn side_effects(kind: &AnomalyKind) -> Vec<AnomalyKind> {
     match kind {
         LostWrite => [&EFFECTS_OF_LOSS[..], &EFFECTS_OF_STALENESS].concat(),
-        StaleRead => EFFECTS_OF_STALENESS.to_vec(),
+        StaleRead => [&EFFECTS_OF_STALENESS[..], &[DivergentReads]].concat(),
+        DivergentReads | WrongFinalValue => vec![NotLinearizable],
         // A conditional write that is executed again fails, although it has taken effect.
         DuplicatedWrite => vec![
             ReadOfFailedWrite,

@@ -200,13 +200,28 @@ impl Display for Baseline {
             f,
             "{} of {operations} failed without any fault",
             grouped(self.failed)
-        )?;
-        if !self.have_most_failed() {
-            Ok(())
-        } else if self.timed_out > self.failed / 2 {
-            f.write_str(", mostly by a timeout; raise --op-timeout, or lower --rate")
+        )
+    }
+}
+
+impl Baseline {
+    /// Says what to do if most operations failed. It names only settings that can still help.
+    pub(crate) fn advice(self) -> String {
+        /// A request that gets no response for this long, without a fault, is stuck and not slow.
+        const STUCK_MS: u64 = 10_000;
+
+        let remedy = if self.timed_out <= self.failed / 2 {
+            "see the errors of the failed operations in the report".to_owned()
+        } else if self.longest_timeout_ms >= STUCK_MS {
+            let timeout = duration(self.longest_timeout_ms);
+            format!("requests got no response even within {timeout}, so see the nodes' logs")
         } else {
-            f.write_str("; see their errors in the report, and lower --rate if they show overload")
+            "most of the failures were timeouts, so raise --op-timeout".to_owned()
+        };
+        if self.is_rate_lowest {
+            remedy
+        } else {
+            format!("{remedy}; if the nodes are overloaded, lower --rate")
         }
     }
 }

@@ -2,10 +2,10 @@
 //! the end of the main phase.
 
 use super::context::RunContext;
+use crate::config::limit::Limit;
 use crate::plan::{Pacing, Plan, PlannedWorkers};
 use crate::run::disk_use::DiskUseMeter;
 use crate::run::error::RunError;
-use crate::run::limit::Limit;
 use crate::run::worker::{
     ClientSession, Deadlines, FinishedWorker, WorkerContext, WorkerPace, work,
 };

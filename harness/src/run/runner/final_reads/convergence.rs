@@ -23,6 +23,28 @@ use tokio::time::{Instant, sleep};
 /// The delay between two rounds of reads.
 const ROUND_DELAY: Duration = Duration::from_millis(100);
 
+/// The end of the wait under a limit, which must leave time for the final reads.
+#[derive(Clone, Copy)]
+struct Cutoff(Option<Instant>);
+
+impl Cutoff {
+    /// Returns the end of a wait that began at `start`, when the limit had `left` for requests.
+    ///
+    /// The final reads repeat the `first_round`, so they get twice its time, but from a fifth to
+    /// half of what was left. They get half until that round has ended.
+    fn new(start: Instant, left: Option<Duration>, first_round: Option<Duration>) -> Self {
+        Cutoff(left.map(|left| {
+            let wanted = first_round.map_or(left, |round| 2 * round);
+            start + left - wanted.clamp(left / 5, left / 2)
+        }))
+    }
+
+    fn time_left(self) -> Duration {
+        let until = |end: Instant| end.saturating_duration_since(Instant::now());
+        self.0.map_or(Duration::MAX, until)
+    }
+}
+
 /// The results of one node in one round, up to its first failed read, or `None` if the node was
 /// not queried.
 type Results = Option<Vec<Value>>;
@@ -45,7 +67,8 @@ impl PendingRead {
 
 /// Repeats each read in `requests` until all nodes agree on its result. Only the nodes that have
 /// `served` again after the last heal take part. Gives up if no further read has converged within
-/// the recovery bound, the time that a cluster may take to recover.
+/// the recovery bound, the time that a cluster may take to recover, or if the run's limit
+/// leaves only the time for the final reads.
 ///
 /// Returns the outcome, whose time counts from `healed`, or `None` if no read can be repeated.
 pub(super) async fn converge(
@@ -65,7 +88,7 @@ pub(super) async fn converge(
     let clock = &run.deadline_clock;
     let bound = run.plan.phases.recovery_bound.0;
     let deadline = Deadline::new(clock.now_ns(), bound + run.plan.phases.time.0);
-    let is_out_of_time = run.setting.is_out_of_time();
+    let (start, left) = (Instant::now(), run.setting.time_for_requests());
 
     let reads = requests.iter().filter(|request| request.is_read());
     let mut pending = Vec::from_iter(reads.cloned().map(PendingRead::new));
@@ -73,23 +96,29 @@ pub(super) async fn converge(
         return Ok(None);
     }
 
-    let mut last_progress = Instant::now();
-    loop {
+    let mut last_progress = start;
+    let mut first_round = None;
+    let is_cut_short = loop {
+        let cutoff = Cutoff::new(start, left, first_round);
         let reads = Arc::new(Vec::from_iter(pending.iter().map(|it| it.read.clone())));
-        let results = read_round(run, probers, &reads, served, deadline).await?;
+        let results = read_round(run, probers, &reads, served, deadline, cutoff).await?;
+        first_round.get_or_insert_with(|| start.elapsed());
         pending = still_pending(pending, &results);
         if pending.len() < reads.len() {
             last_progress = Instant::now();
         }
 
         let is_stuck = clock.is_overdue(last_progress, bound);
-        let is_late = deadline.has_passed(clock) || is_out_of_time();
+        let is_late = deadline.has_passed(clock);
         let is_dead = run.cluster.is_dead() || results.iter().all(Option::is_none);
         if pending.is_empty() || is_stuck || is_late || is_dead {
-            break;
+            break false;
+        }
+        if Cutoff::new(start, left, first_round).time_left() <= ROUND_DELAY {
+            break true;
         }
         sleep(ROUND_DELAY).await;
-    }
+    };
 
     let elapsed = Duration::from_nanos(run.setting.clock.now().0 - healed.0);
     let unanswered = pending.iter().filter(|it| !it.has_differed).count();
@@ -97,7 +126,7 @@ pub(super) async fn converge(
         elapsed_ms: millis(elapsed),
         differing_reads: pending.len(),
         unanswered_reads: NonZeroUsize::new(unanswered),
-        is_cut_short: !pending.is_empty() && is_out_of_time(),
+        is_cut_short,
     }))
 }
 
@@ -108,6 +137,7 @@ async fn read_round(
     reads: &Arc<Vec<Request>>,
     served: &[Option<Time>],
     deadline: Deadline,
+    cutoff: Cutoff,
 ) -> Result<Vec<Results>, RunError> {
     let results = probers.on_every_node(run, |mut session, is_futile| {
         let index = usize::from(session.node().0) - 1;
@@ -122,7 +152,7 @@ async fn read_round(
                 return (session, Ok(None));
             }
             let is_late = || is_futile() || deadline.has_passed(&clock);
-            let results = read_until_failure(&mut session, &reads, is_late).await;
+            let results = read_until_failure(&mut session, &reads, cutoff, is_late).await;
             (session, results.map(Some))
         }
     });
@@ -133,14 +163,16 @@ async fn read_round(
 async fn read_until_failure(
     session: &mut ClientSession,
     reads: &[Request],
+    cutoff: Cutoff,
     is_late: impl Fn() -> bool,
 ) -> Result<Vec<Value>, ClientError> {
     let mut results = Vec::new();
     for read in reads {
-        if is_late() {
+        let left = cutoff.time_left();
+        if is_late() || left.is_zero() {
             break;
         }
-        let Some(mut result) = session.peek(read, RunPhase::Final).await? else {
+        let Some(mut result) = session.peek_within(read, RunPhase::Final, left).await? else {
             break;
         };
 
@@ -194,6 +226,21 @@ mod tests {
         assert_eq!(state_after(&[[Some(&[1]), None]]), None);
         assert_eq!(state_after(&[[Some(&[1]), Some(&[])]]), Some(false));
         assert_eq!(state_after(&[[None, None]]), Some(false));
+    }
+
+    #[test]
+    fn wait_leaves_time_for_the_final_reads() {
+        let start = Instant::now();
+        let wait = |round: Option<u64>| {
+            let left = Some(Duration::from_secs(30));
+            let cutoff = Cutoff::new(start, left, round.map(Duration::from_secs));
+            (cutoff.0.unwrap() - start).as_secs()
+        };
+        assert_eq!(
+            [None, Some(0), Some(5), Some(14)].map(wait),
+            [15, 24, 20, 15]
+        );
+        assert_eq!(Cutoff::new(start, None, None).time_left(), Duration::MAX);
     }
 
     #[test]
