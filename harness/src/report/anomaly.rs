@@ -191,7 +191,14 @@ impl<'a> ExplainedAnomaly<'a> {
         // The message of a failed search for a linearization may be about other operations than
         // the claim, so it is omitted if the claim names both sides.
         let is_searched = AnomalyKind::named(&self.anomaly.kind) == AnomalyKind::NotLinearizable;
-        let message = format!("Checker: {}", self.anomaly.details);
+        // A check calls a late write stale even if the nodes have had time to agree. Its title must
+        // not contradict that of the claim.
+        let message = self.anomaly.details.to_string();
+        let has_other_title = claim.statement.title.as_deref() != Some("Stale read");
+        let untitled = message
+            .strip_prefix("Stale read: ")
+            .filter(|_| has_other_title);
+        let message = format!("Checker: {}", untitled.unwrap_or(&message));
         self.text.details = if is_searched && claim.contradicted.is_some() {
             Vec::new()
         } else {

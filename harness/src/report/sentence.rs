@@ -182,6 +182,8 @@ fn undecided_reason(verdict: &Verdict) -> &'static str {
         "the run stopped early"
     } else if verdict.coverage.validity != Validity::Valid {
         "the run exercised too little"
+    } else if verdict.convergence.is_some_and(|wait| wait.is_cut_short) {
+        "--limit ended the wait for the nodes to agree"
     } else {
         "a check was inconclusive"
     }
