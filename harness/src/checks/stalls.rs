@@ -77,6 +77,8 @@ impl<'a> StallObserver<'a> {
             scopes.extend(group.map(Scope::WritesTo));
         }
 
+        // A client may turn to the leader, whose answer then shows that it is not silent either.
+        let responder = completion.node.as_deref().and_then(|it| it.parse().ok());
         for scope in scopes {
             let request = Silence {
                 node,
@@ -86,6 +88,8 @@ impl<'a> StallObserver<'a> {
             };
             if is_answered {
                 self.end_silence(request);
+                let node = responder.unwrap_or(node);
+                self.end_silence(Silence { node, ..request });
             } else {
                 self.extend_silence(request);
             }

@@ -41,6 +41,16 @@ fn answered_reads_do_not_hide_unanswered_writes() {
 }
 
 #[test]
+fn node_that_answers_the_clients_of_another_has_not_stalled() {
+    expect("0", |run| {
+        silence(run, "", 7500..9000);
+        for event in run.events.iter_mut().filter(|it| it.kind == EventKind::Ok) {
+            event.node = Some("n2".to_owned());
+        }
+    });
+}
+
+#[test]
 fn healthy_group_does_not_hide_a_stalled_one() {
     for (keys, stalled) in [
         (json!({ "a": [2], "c": [1] }), json!(["c"])),
