@@ -478,10 +478,15 @@ fn is_recent(fault: &FaultReport, Time(time): Time) -> bool {
     fault.window_ns.is_some_and(|(from, to)| {
         // `window_ns` starts once the fault is in place on all of its nodes. The first node can be
         // affected earlier, from the time at which the injection began.
-        let from = fault.began_ns.map_or(from, |began| began.min(from));
+        let from = exposure_began(fault).map_or(from, |began| began.min(from));
         // A fault that could not be healed stays active.
         from <= time && (!fault.healed || time <= later(to, AFTER_HEAL))
     })
+}
+
+/// Returns the time at which the injection of `fault` began, if some process was exposed to it.
+fn exposure_began(fault: &FaultReport) -> Option<u64> {
+    fault.began_ns.filter(|_| !fault.met_by.is_empty())
 }
 
 /// Returns true if a fault of this kind can cause this kind of exit.
@@ -727,7 +732,7 @@ fn untranslated_clock(symptom: Symptom<'_>, circumstances: Circumstances<'_>) ->
     circumstances.faults.iter().find_map(|fault| {
         let (start, heal) = fault.window_ns?;
         let end = later(heal, AFTER_HEAL).max(backward_step_reach(fault).unwrap_or(0));
-        let is_within = (fault.began_ns.unwrap_or(start)..=end).contains(&time);
+        let is_within = (exposure_began(fault).unwrap_or(start)..=end).contains(&time);
 
         let mut uses = fault.clock_usage.untranslated.iter();
         let used = uses.find(|used| is_within && concerns(used.node, used.pid))?;

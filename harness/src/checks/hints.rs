@@ -83,7 +83,8 @@ fn precedes_every_fault(incidents: &[&Incident], record: &RunRecord) -> bool {
     let attempted = attempted.filter(|report| !matches!(report.effect, FaultEffect::Skipped(_)));
     // A fault without recorded times may have acted at any time in the main phase.
     let starts = attempted.map(|report| match report.window_ns {
-        Some((start, _)) => start,
+        // A kill has cut off requests before it is confirmed, and its window starts.
+        Some((start, _)) => report.began_ns.unwrap_or(start),
         None => record.phases.main.0,
     });
     let first_fault = starts.min().unwrap_or(u64::MAX);

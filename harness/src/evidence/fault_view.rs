@@ -59,6 +59,8 @@ pub(crate) struct FaultView {
     pub(crate) lost_files: BTreeSet<String>,
     /// The planned start time.
     pub(crate) planned: Time,
+    /// The time at which the injection began, if that is known.
+    pub(crate) began: Option<Time>,
     /// The time of injection, if the fault was injected.
     pub(crate) installed: Option<Time>,
     /// The time of the heal, if the fault was healed.
@@ -139,6 +141,7 @@ impl FaultView {
             restarted: to_names(restarted),
             nodes: to_names(affected_nodes(record)),
             planned: Time(main.0.saturating_add(planned_ns)),
+            began: record.began_ns.map(Time),
             installed: record.window_ns.map(|(from, _)| Time(from)),
             healed: match record.window_ns {
                 Some((_, to)) if record.healed => Some(Time(to)),
@@ -274,6 +277,7 @@ impl FaultView {
             lost_files: BTreeSet::from_iter(is_power_loss.then(|| "wal".to_owned())),
             nodes,
             planned: from,
+            began: None,
             installed: Some(from),
             healed: Some(to),
             status: FaultStatus::Confirmed,

@@ -74,7 +74,8 @@ impl Suspects {
             ));
         }
 
-        let Some(first_fault) = run.faults.iter().filter_map(|it| it.installed).min() else {
+        let injected = run.faults.iter().filter(|it| it.installed.is_some());
+        let Some(first_fault) = injected.filter_map(|it| it.began.or(it.installed)).min() else {
             return Some("No fault was injected.".to_owned());
         };
         if window.to < first_fault {

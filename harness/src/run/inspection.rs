@@ -45,7 +45,7 @@ use ordeal_nemesis::Node;
 use outlook::Observations;
 use requests::Marker;
 use result::Report;
-use serving::Members;
+use serving::{Members, Service};
 use staleness::{READS, StaleRead};
 use std::time::{Duration, SystemTime};
 use storage::{Storage, Survival};
@@ -152,8 +152,10 @@ impl<'a> Inspection<'a> {
         runner.check_no_exit()?;
 
         // A restart changes files too, so look for those of the writes first.
+        // A node may write only its log to its disk, so those that use theirs are searched too.
         let so_far = meter.measure(subject.deployed).await.unwrap_or_default();
-        let outside = stray_files::changed_by(subject, &so_far.unused, writes_began);
+        let measured = [so_far.used, so_far.unused].concat();
+        let outside = stray_files::changed_by(subject, &measured, writes_began);
         let restart = self.test_crashes(marker.as_ref()).await;
 
         let guarantees = &subject.plan.checks.guarantees;
@@ -289,6 +291,7 @@ impl<'a> Inspection<'a> {
             .test_failover()
             .await;
         (self.report)(self.members.result());
+        self.seen.has_unproven_nodes = !self.members.with(Service::is_unproven).is_empty();
         if let Err(Setback::NoRestart(_)) = failover {
             let reason = "a killed node did not return";
             (self.report)(InspectionResult::not_tested(FAILOVER, reason));

@@ -217,6 +217,12 @@ fn nodes_that_never_serve_are_wrong() {
         ],
     );
     assert_contains(&text, &["n2 and n3 never served", "`after_start`"]);
+
+    // Without a failover, nothing can tell them from standbys, and the summary says so.
+    starter.declare("failover = false");
+    let text = starter.checked(&[], 0);
+    assert_marks(&text, &[("nodes", "skip")]);
+    assert_contains(&text, &["It will not test: the nodes that never served"]);
 }
 
 fn followers_that_refuse_requests_pass_by_voting() {
@@ -246,6 +252,12 @@ fn data_outside_the_disk_is_named() {
     let text = starter.checked(&["--nodes", "1"], 1);
     assert_marks(&text, &[("restart", "ok"), ("disk", "WRONG")]);
     assert_contains(&text, &["write to {home}/wal,", "`workdir = \"{data}\"`"]);
+
+    // A log on the disk must not hide that.
+    let log = "print(key, file=open(f'{data}/requests', 'a'), flush=True); file.write(";
+    starter.change("server.py", "file.write(", log);
+    let text = starter.checked(&["--nodes", "1"], 0);
+    assert_contains(&text, &["No disk fault reaches {home}/wal"]);
 }
 
 fn empty_restart_is_accepted_once_declared() {

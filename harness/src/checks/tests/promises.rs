@@ -105,6 +105,15 @@ fn unused_disks_matter_only_to_faults_on_disks() {
 }
 
 #[test]
+fn violation_during_an_injection_may_have_needed_the_fault() {
+    let found = hints(|run| {
+        run.completion(550).value = json!(100);
+        run.record().faults[0].began_ns = Some(549 * MS);
+    });
+    assert_eq!(found, []);
+}
+
+#[test]
 fn local_reads_are_suggested_only_if_they_explain_everything() {
     let stale_read = |run: &mut Run| run.completion(550).value = json!(100);
     let no_fault = |suggestion| [Hint::NeededNoFault { suggestion }];

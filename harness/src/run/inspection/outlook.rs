@@ -16,6 +16,8 @@ pub(super) struct Observations {
     pub(super) knows_responders: bool,
     /// Whether some node wrote to its faulty disk.
     pub(super) uses_disks: bool,
+    /// Whether some node never served, and nothing else shows that it works.
+    pub(super) has_unproven_nodes: bool,
     /// Whether this machine has the simulated disk.
     pub(super) can_lose_power: bool,
 }
@@ -96,6 +98,10 @@ impl Outlook {
             _ => format!("{} workloads", names.len()),
         });
 
+        if seen.has_unproven_nodes {
+            let subject = "the nodes that never served, which may not work at all";
+            outlook.untested.push(subject.to_owned());
+        }
         outlook.add_failures(run, seen);
         outlook.add_operations(run, &workloads);
         outlook.add_faults(run, seen);
@@ -192,6 +198,7 @@ mod tests {
     use crate::tests::plan;
 
     const ALL_WELL: Observations = Observations {
+        has_unproven_nodes: false,
         has_seen_leader: true,
         has_failed_over: true,
         knows_responders: true,

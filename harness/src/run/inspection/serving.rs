@@ -259,9 +259,11 @@ impl Members {
 
         let unproven = self.with(Service::is_unproven);
         if !unproven.is_empty() {
-            let reason = format!("{} answered no request, and cast no vote", listed(unproven));
+            let nodes = listed(unproven);
+            let reason = format!("{nodes} never served{}, and cast no vote", self.refusal());
             return InspectionResult::not_tested(NODES, &reason).with_advice(
-                "A status with `term` or `applied` would show whether a follower works.",
+                "A run cannot tell such a standby from a node that never joined. A status with \
+                 `term` or `applied` would show that it works.",
             );
         }
 
@@ -284,6 +286,15 @@ impl Members {
              let the client send writes to the leader.",
             listed(unwritable)
         ))
+    }
+
+    /// Returns the error with which an unproven node refused a write, in parentheses, if any did.
+    fn refusal(&self) -> String {
+        let error = self.services.values().find_map(|service| match service {
+            Service::Refuses(error) => Some(format!(" ({error})")),
+            _ => None,
+        });
+        error.unwrap_or_default()
     }
 
     /// Returns the result of the test if some node does not work.
@@ -309,12 +320,8 @@ impl Members {
         if !self.has_missed_votes {
             return None;
         }
-        let error = self.services.values().find_map(|service| match service {
-            Service::Refuses(error) => Some(format!(" ({error})")),
-            _ => None,
-        });
         let nodes = listed(self.with(Service::is_unproven));
-        let detail = format!("{nodes} never served{}", error.unwrap_or_default());
+        let detail = format!("{nodes} never served{}", self.refusal());
         Some(InspectionResult::wrong(NODES, detail).with_advice(
             "The cluster also stops without the node that serves, so the others have not joined. \
              If a node needs a command after each start, such as a join or an unseal, set \

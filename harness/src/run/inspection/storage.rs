@@ -38,7 +38,7 @@ pub(super) struct Storage {
     pub(super) has_literal_commands: bool,
     /// `None` if the nodes' disks are not visible.
     pub(super) disk_use: Option<DiskUse>,
-    /// The files outside `{data}` that a node with an unused disk changed, largest first.
+    /// The files outside `{data}` that the nodes changed, largest first.
     pub(super) outside: Vec<String>,
 }
 
@@ -84,17 +84,18 @@ impl Storage {
 
         if !used.is_empty() {
             let mut detail = format!("{} wrote to the faulty disk", listed(used));
-            if unused.is_empty() {
-                return InspectionResult::passed(DISK, detail);
-            }
             // Routers and replicas in memory have nothing to store.
-            detail = format!("{detail}; {} did not", listed(unused));
+            if !unused.is_empty() {
+                detail = format!("{detail}; {} did not", listed(unused));
+            }
             let result = InspectionResult::passed(DISK, detail);
             return match self.files() {
                 None => result,
-                Some(files) => {
-                    result.with_advice(format!("If there is data in {files}, {}.", self.fix()))
-                }
+                Some(files) => result.with_advice(format!(
+                    "No disk fault reaches {files}, which also changed with the writes. If the \
+                         data is there, a run does not test its durability: {}.",
+                    self.fix()
+                )),
             };
         }
 

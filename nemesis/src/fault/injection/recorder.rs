@@ -154,8 +154,7 @@ impl Recorder {
             window_ns: self.window.map(|window| (window.start_ns, window.end_ns)),
             effect,
             healed: outcome.healed,
-            // The checks need this time only to attribute the exits of the processes in `met_by`.
-            began_ns: self.began_ns.filter(|_| !met_by.is_empty()),
+            began_ns: self.began_ns,
             met_by,
             clock_usage: self.clock_usage,
             was_needless: self.was_needless,

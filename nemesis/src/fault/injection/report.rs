@@ -82,9 +82,9 @@ pub struct FaultReport {
     /// process exit.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub met_by: Vec<(Node, u32)>,
-    /// The time at which the injection began, or `None` if `met_by` is empty. A fault is applied to
-    /// one node after another, and `window_ns` starts only after the last. The first node can
-    /// therefore exit because of the fault between this time and the start of the window.
+    /// The time at which the injection began. A fault is applied to one node after another, and
+    /// `window_ns` starts only after the last, so it can have an effect before that window. Runs of
+    /// 0.1.2 and earlier have this time only if `met_by` is not empty.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub began_ns: Option<u64>,
     /// For a clock fault, how the nodes used their clocks, including any use of an interface that

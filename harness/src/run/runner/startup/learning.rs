@@ -151,12 +151,9 @@ impl Laboratory for Experiments<'_> {
         self.run.live.log("waiting", reason);
     }
 
-    fn pause_all_but(&self, node: usize) -> Result<(), String> {
-        for other in self.nodes().filter(|other| *other != node_at(node)) {
-            let paused = self.run.deployed.nodes.pause(other);
-            paused.map_err(|error| error.to_string())?;
-        }
-        Ok(())
+    fn pause(&self, node: usize) -> Result<(), String> {
+        let paused = self.run.deployed.nodes.pause(node_at(node));
+        paused.map(drop).map_err(|error| error.to_string())
     }
 
     fn resume_all(&self) -> Result<(), String> {

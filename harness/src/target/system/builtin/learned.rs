@@ -17,7 +17,7 @@ const EXPLANATION: &str =
 
 /// The ports and rules that were found by experiment.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-#[serde(from = "Keys")]
+#[serde(try_from = "Keys")]
 pub(crate) struct Learned {
     /// The client port of each node of `commands`.
     pub(crate) ports: Vec<u16>,
@@ -40,8 +40,10 @@ struct Keys {
     status: Operation,
 }
 
-impl From<Keys> for Learned {
-    fn from(keys: Keys) -> Self {
+impl TryFrom<Keys> for Learned {
+    type Error = String;
+
+    fn try_from(keys: Keys) -> Result<Self, String> {
         let operations = [
             keys.write,
             keys.read,
@@ -50,11 +52,25 @@ impl From<Keys> for Learned {
             keys.create,
             keys.status,
         ];
-        Learned {
+        let rules = BTreeMap::from_iter(Purpose::ALL.into_iter().zip(operations));
+
+        // Anything else would be ignored, and lost when the table is replaced.
+        for (purpose, operation) in &rules {
+            let mut learnable = Operation::default();
+            learnable.complete_with(operation);
+            if learnable != *operation {
+                return Err(format!(
+                    "learned.{} may have only `at`, `ok`, `absent`, `value`, `decode` and \
+                     `is_leader`; move other keys, such as `fail`, to the client's own table",
+                    purpose.key()
+                ));
+            }
+        }
+        Ok(Learned {
             ports: keys.ports,
             templates: keys.templates,
-            rules: Purpose::ALL.into_iter().zip(operations).collect(),
-        }
+            rules,
+        })
     }
 }
 
@@ -76,6 +92,10 @@ impl Learned {
 
     pub(super) fn rules_of(&mut self, purpose: Purpose) -> &mut Operation {
         self.rules.entry(purpose).or_default()
+    }
+
+    pub(super) fn all_rules(&mut self) -> impl Iterator<Item = &mut Operation> {
+        self.rules.values_mut()
     }
 
     /// Gives `requests` each rule that it does not set itself, unless its templates have changed.
@@ -215,6 +235,12 @@ mod tests {
         let file = old.add_to("name = 'kv'").unwrap();
         let new = Learned::for_templates(&requests("FETCH"));
         assert!(file.contains("/old") && !new.add_to(&file).unwrap().contains("/old"));
+    }
+
+    #[test]
+    fn rule_that_is_never_learned_is_rejected() {
+        let error = toml::from_str::<Learned>("write.fail.status = 503").unwrap_err();
+        assert!(error.message().contains("learned.write"), "{error}");
     }
 
     #[test]

@@ -17,6 +17,7 @@ mod laboratory;
 mod learner;
 mod ports;
 mod shape;
+mod varying;
 mod writes;
 
 pub(crate) use laboratory::{Laboratory, LearningError};

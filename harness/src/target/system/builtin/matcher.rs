@@ -6,7 +6,7 @@
 //!
 //! All conditions of a table must hold, and any table of a list may match.
 
-use super::response::{Response, Status, compile};
+use super::response::{CLOSED, Response, Status, compile};
 use regex_lite::Regex;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -52,7 +52,10 @@ impl Matchers {
 
 impl Matcher {
     pub(super) fn matches(&self, response: &Response) -> bool {
-        self.0.iter().all(|condition| condition.holds(response))
+        // A line without its end is usually what a kill has left, unless a rule expects that.
+        let is_cut_off = matches!(&response.status, Some(Status::Name(name)) if name == CLOSED)
+            && !self.0.iter().any(|it| matches!(it, Condition::Status(_)));
+        !is_cut_off && self.0.iter().all(|condition| condition.holds(response))
     }
 
     fn parse(value: toml::Value) -> Result<Self, String> {

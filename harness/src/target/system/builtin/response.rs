@@ -9,12 +9,15 @@ use std::fmt;
 /// The number of characters of a body that messages and histories quote.
 const QUOTED_CHARS_MAX: usize = 200;
 
+/// The status of a line that ended with its connection, instead of a line break.
+pub(super) const CLOSED: &str = "closed";
+
 /// The part of a response that the protocol itself defines.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Status {
     /// An HTTP status code.
     Code(u16),
-    /// The name of a gRPC status, or the type of a RESP reply.
+    /// The name of a gRPC status, the type of a RESP reply, or [`CLOSED`].
     Name(String),
 }
 
@@ -24,7 +27,7 @@ impl Status {
         match self {
             Status::Code(code) => *code >= 300,
             Status::Name(name) => {
-                !["OK", "string", "integer", "null", "array"].contains(&name.as_str())
+                !["OK", "string", "integer", "null", "array", CLOSED].contains(&name.as_str())
             }
         }
     }
@@ -42,12 +45,14 @@ impl fmt::Display for Status {
 /// A complete response.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Response {
-    /// The status. A line has none.
+    /// The status. A complete line has none.
     pub(super) status: Option<Status>,
     /// The text, without surrounding whitespace.
     pub(super) body: String,
     /// The parsed body, if it is a JSON object or array.
     pub(super) json: Option<Value>,
+    /// Whether nothing marks the end of the body, so that a killed node could have cut it short.
+    pub(super) may_be_cut: bool,
 }
 
 impl Response {
@@ -60,7 +65,25 @@ impl Response {
             json: is_structured
                 .then(|| serde_json::from_str(body).ok())
                 .flatten(),
+            may_be_cut: false,
         }
+    }
+
+    /// Returns the responses that a kill could leave of this one, before it has sent `value`.
+    pub(super) fn cuts_before(&self, value: &str) -> Vec<Response> {
+        let Some(end) = self.body.find(value).filter(|_| self.may_be_cut) else {
+            return Vec::new();
+        };
+        // Servers send whole words, and a line without any byte is no response.
+        let start = self.body[..end].char_indices();
+        let boundaries = start
+            .filter(|(_, c)| !c.is_alphanumeric())
+            .map(|(at, _)| at);
+        let has_head = matches!(self.status, Some(Status::Code(_)));
+        let ends = [0, end].into_iter().chain(boundaries);
+        let ends = ends.filter(|end| *end > 0 || has_head);
+        let cut = |end: usize| Response::new(self.status.clone(), &self.body[..end]);
+        ends.map(cut).collect()
     }
 
     pub(super) fn is_error(&self) -> bool {

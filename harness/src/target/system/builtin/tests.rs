@@ -27,8 +27,7 @@ const RULES: &str = r"
 #[derive(Default)]
 struct Store {
     values: BTreeMap<String, String>,
-    /// The only node that is not paused, if the others are.
-    alone: Option<usize>,
+    paused: Vec<usize>,
     /// Each request so far, with its node.
     requests: Vec<(usize, String)>,
 }
@@ -138,13 +137,13 @@ impl Laboratory for Cluster {
 
     fn report_wait(&self, _: &str) {}
 
-    fn pause_all_but(&self, node: usize) -> Result<(), String> {
-        self.store.lock().alone = Some(node);
+    fn pause(&self, node: usize) -> Result<(), String> {
+        self.store.lock().paused.push(node);
         Ok(())
     }
 
     fn resume_all(&self) -> Result<(), String> {
-        self.store.lock().alone = None;
+        self.store.lock().paused.clear();
         Ok(())
     }
 }
@@ -339,7 +338,7 @@ async fn rules_are_learned_where_followers_refuse() {
 async fn response_of_an_isolated_node_is_not_learned_as_absent() {
     let respond = |node, words: &[&str], store: &mut Store| {
         let is_absent = words[0] == "GET" && !store.values.contains_key(words[1]);
-        if node != 0 && (is_absent || store.alone.is_some()) {
+        if node != 0 && (is_absent || store.paused.contains(&0)) {
             return line("ERR leader unreachable");
         }
         apply(words, store)
@@ -381,4 +380,54 @@ async fn wrong_template_is_reported_with_both_responses() {
         error.contains("ERR unknown command") && error.contains("NIL"),
         "{error}"
     );
+}
+
+#[tokio::test]
+async fn line_that_lacks_its_end_matches_only_a_rule_that_expects_it() {
+    let respond = |_, _: &[&str], _: &mut Store| Action::Send("NIL".to_owned());
+    let expecting = RULES.replace("absent.body = '^NIL$'", "absent.status = 'closed'");
+    for (table, expected) in [(RULES, "fail UNMATCHED"), (&expecting, "ok null")] {
+        let cluster = Cluster::start(Transport::Line, table, respond).await;
+        assert_eq!(
+            outcome(&cluster.invoke(0, "read", Value::Null).await),
+            expected
+        );
+    }
+}
+
+/// The responses have no length, and the body for an absent key is empty.
+#[tokio::test]
+async fn absence_that_a_kill_could_imitate_is_not_learned() {
+    let table = "write = 'PUT /{key}?{value}'\nread = 'GET /{key}'";
+    let respond = |_, words: &[&str], store: &mut Store| {
+        if let Some((key, value)) = words[1].split_once('?') {
+            store.values.insert(key.to_owned(), value.to_owned());
+        }
+        let body = store.values.get(words[1]).map_or("", String::as_str);
+        Action::Send(format!("HTTP/1.0 200 OK\r\n\r\n{body}"))
+    };
+    let error = Cluster::start(Transport::Http, table, respond)
+        .await
+        .learn(false)
+        .await;
+    assert!(error.contains("a kill cuts short"), "{error}");
+}
+
+#[tokio::test]
+async fn name_of_the_leader_and_the_date_may_vary() {
+    let respond = |node: usize, words: &[&str], store: &mut Store| {
+        if node != usize::from(store.paused.contains(&0)) {
+            return line("ERR follower");
+        }
+        let action = apply(words, store);
+        match words[0] {
+            "SET" => line(format!("stored by {} on Mon", ["alpha", "beta"][node])),
+            _ => action,
+        }
+    };
+    let learned = Cluster::start(Transport::Line, LINES, respond)
+        .await
+        .learn(false)
+        .await;
+    assert!(learned.contains(r"'^stored by \w+ on \w+$'"), "{learned}");
 }

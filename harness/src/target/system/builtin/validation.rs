@@ -3,7 +3,7 @@
 use super::super::template;
 use super::matcher::Matchers;
 use super::operation::Operation;
-use super::response::Status;
+use super::response::{CLOSED, Status};
 use super::table::{Purpose, Requests, Transport};
 use super::wire;
 
@@ -136,6 +136,7 @@ fn check_status(transport: Transport, status: &Status) -> Result<(), String> {
                 "`status` must be a number from 100 to 599 without quotes, got {status}"
             ));
         }
+        (Transport::Line, Status::Name(name)) if name == CLOSED => return Ok(()),
         (Transport::Line, _) => {
             return Err("a line has no `status`; match its text with `body`".to_owned());
         }

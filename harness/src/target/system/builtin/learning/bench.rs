@@ -45,7 +45,7 @@ impl Trial {
 }
 
 /// Returns true if `response` has `value`, as plain text or in base64.
-fn contains(response: &Response, value: &str) -> bool {
+pub(super) fn contains(response: &Response, value: &str) -> bool {
     let forms = [value.to_owned(), BASE64_STANDARD.encode(value)];
     !response.is_error() && forms.iter().any(|form| response.body.contains(form))
 }

@@ -8,8 +8,8 @@ pub(crate) trait Laboratory {
     /// Tells the user why the experiments have not begun.
     fn report_wait(&self, reason: &str);
 
-    /// Pauses all nodes except the one with the zero-based index `node`.
-    fn pause_all_but(&self, node: usize) -> Result<(), String>;
+    /// Pauses the node with the zero-based index `node`.
+    fn pause(&self, node: usize) -> Result<(), String>;
 
     /// Resumes all nodes.
     fn resume_all(&self) -> Result<(), String>;

@@ -6,9 +6,10 @@ use super::super::operation::{At, Operation};
 use super::super::response::Response;
 use super::super::service::Arguments;
 use super::super::table::Purpose;
-use super::bench::{Bench, PATIENCE, READ_INTERVAL, Trial, describe};
+use super::bench::{Bench, PATIENCE, READ_INTERVAL, Trial, contains, describe};
 use super::generalize;
 use super::laboratory::{Laboratory, LearningError};
+use super::varying;
 use super::writes::Writes;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -16,6 +17,9 @@ use tokio::time::{Instant, sleep};
 
 /// The time that a node is left alone, so that it can notice the loss of its peers.
 const ALONE_TIME: Duration = Duration::from_secs(1);
+
+/// The time that the other nodes get to elect a new leader.
+const ELECTION_TIME: Duration = Duration::from_secs(15);
 
 /// A node's response to a read of a key that exists, which does not contain the value.
 struct Miss {
@@ -66,6 +70,11 @@ impl Learner {
                 present.extend(self.read_alone(laboratory).await?);
             }
             self.learn_absent(&present)?;
+        }
+
+        let varying = self.words_of_the_leader(laboratory).await?;
+        for rules in self.learned.all_rules() {
+            varying::loosen(rules, &varying);
         }
         Ok(self.learned)
     }
@@ -320,9 +329,9 @@ impl Learner {
     async fn read_alone(&self, laboratory: &dyn Laboratory) -> Result<Vec<Miss>, LearningError> {
         let mut present = self.writes.present().clone();
         for node in self.bench.nodes() {
-            laboratory
-                .pause_all_but(node)
-                .map_err(LearningError::Unclear)?;
+            for other in self.bench.nodes().filter(|other| *other != node) {
+                laboratory.pause(other).map_err(LearningError::Unclear)?;
+            }
             sleep(ALONE_TIME).await;
             present.reads[node] = self
                 .bench
@@ -333,12 +342,55 @@ impl Learner {
         Ok(misses(&present, "while the other nodes are paused"))
     }
 
+    /// Returns the words in which the acknowledgment of another leader differs, such as its name.
+    async fn words_of_the_leader(
+        &mut self,
+        laboratory: &dyn Laboratory,
+    ) -> Result<BTreeSet<String>, LearningError> {
+        let first = self.writes.present().clone();
+        let settings = &self.bench.service.settings;
+        let can_fail_over = !settings.has_fixed_leader && settings.addresses.len() >= 3;
+        let Ok(acknowledgment) = &first.answer else {
+            return Ok(BTreeSet::new());
+        };
+        if !can_fail_over || self.writes.has_many_writers() || !varying::may_name(acknowledgment) {
+            return Ok(BTreeSet::new());
+        }
+
+        laboratory
+            .pause(first.node)
+            .map_err(LearningError::Unclear)?;
+        let mut words = None;
+        let end = Instant::now() + ELECTION_TIME;
+        while words.is_none() && Instant::now() < end {
+            sleep(READ_INTERVAL).await;
+            for node in self.bench.nodes().filter(|node| *node != first.node) {
+                let arguments = self.bench.fresh();
+                let answer = self.bench.ask(node, Purpose::Write, &arguments).await;
+                let read = self.bench.ask(node, Purpose::Read, &arguments).await;
+                if let (Ok(answer), Ok(read)) = (answer, read)
+                    && contains(&read, &arguments.value)
+                {
+                    words = Some(varying::differing_words(acknowledgment, &answer));
+                }
+            }
+        }
+        laboratory.resume_all().map_err(LearningError::Unclear)?;
+        Ok(words.unwrap_or_default())
+    }
+
     /// Learns `absent` from those `absences` that differ from all responses for a `present` key.
     fn learn_absent(&mut self, present: &[Miss]) -> Result<(), LearningError> {
         let value = self.read().value;
         let absences = Vec::from_iter(&self.absences);
         let hits = self.writes.all().flat_map(Trial::hits).map(|(_, hit)| hit);
-        let others = Vec::from_iter(hits.chain(present.iter().map(|miss| &miss.response)));
+        let marker = self.writes.present();
+        let cuts = marker
+            .hits()
+            .flat_map(|(_, hit)| hit.cuts_before(&marker.arguments.value));
+        let cuts = Vec::from_iter(cuts);
+        let misses = present.iter().map(|miss| &miss.response);
+        let others = Vec::from_iter(hits.chain(misses).chain(&cuts));
 
         let absent = generalize::absence(&absences, value.as_ref(), &others);
         if !absent.0.is_empty() {
@@ -357,10 +409,16 @@ impl Learner {
                 situation,
             }) => format!(
                 "an absent key gets {response}, but n{} also answers that for a key that exists, \
-                 {situation}.\n  If the system does not promise fresh reads, add this line at the \
+                 {situation}.\n  If the nodes do not form one cluster, correct their commands.\n  \
+                 If the system does not promise fresh reads, add this line at the \
                  top: guarantees.reads = \"local\"\n  If it does, such a read is a bug. To report \
                  it, add this to `read`: absent = {unchecked}",
                 node + 1
+            ),
+            None if cuts.iter().any(|cut| unchecked.matches(cut)) => format!(
+                "nothing marks the end of a response, so one that a kill cuts short looks like an \
+                 absent key. Make the server send a length or a line break. To risk that false \
+                 alarm instead, add this to `read`: absent = {unchecked}"
             ),
             None => "no response for an absent key differs in its form from that for a present \
                      one; write the rule, such as absent = { status = 404 }"

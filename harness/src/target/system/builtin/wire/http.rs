@@ -4,7 +4,7 @@ use super::super::response::{Response, Status};
 use super::message::{Message, NoResponse, Received};
 use crate::target::http::{client, root_cause};
 use reqwest::Method;
-use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
+use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue, TRANSFER_ENCODING};
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -38,6 +38,8 @@ impl Http {
 
         let sent = request.headers(headers).send().await;
         let mut response = sent.map_err(|error| no_response(&error))?;
+        let is_chunked = response.headers().contains_key(TRANSFER_ENCODING);
+        let may_be_cut = response.content_length().is_none() && !is_chunked;
         while let Some(chunk) = response
             .chunk()
             .await
@@ -49,7 +51,10 @@ impl Http {
 
         let status = Status::Code(response.status().as_u16());
         let body = String::from_utf8_lossy(received.bytes());
-        Ok(Response::new(Some(status), &body))
+        Ok(Response {
+            may_be_cut,
+            ..Response::new(Some(status), &body)
+        })
     }
 }
 

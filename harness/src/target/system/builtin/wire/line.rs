@@ -3,7 +3,7 @@
 //! Each request has its own connection, because many such servers close it after one response, or
 //! serve only one connection at a time.
 
-use super::super::response::Response;
+use super::super::response::{CLOSED, Response, Status};
 use super::message::{NoResponse, Received, closed, connect};
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -42,5 +42,11 @@ pub(super) async fn exchange(
     };
 
     let line = String::from_utf8_lossy(&received.bytes()[..end]);
-    Ok(Response::new(None, &line))
+    let may_be_cut = end == received.bytes().len();
+    let is_closed = may_be_cut && !ending.is_empty();
+    let status = is_closed.then(|| Status::Name(CLOSED.to_owned()));
+    Ok(Response {
+        may_be_cut,
+        ..Response::new(status, &line)
+    })
 }
