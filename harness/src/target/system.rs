@@ -116,6 +116,10 @@ pub struct System {
     service: OnceLock<Arc<Service>>,
 }
 
+// Released versions were unwind-safe. A panic leaves the cells of the pool empty, and the built-in
+// clients with an outdated guess of the leader; both are valid states.
+impl std::panic::UnwindSafe for System {}
+
 impl System {
     /// Reads a target from `path`, which is a `target.toml` or a directory that contains one.
     /// Options that are not in `options` get their defaults.

@@ -177,7 +177,8 @@ fn redis_is_learned_over_resp() {
         [client.resp]\nport = 7001\nwrite = 'SET {key} {value}'\nread = 'GET {key}'\n\
         delete = 'DEL {key}'\n";
     let file = results.write("redis/target.toml", description);
-    results.exits("target check ./redis", 0);
+    let printed = transcript(&results.exits("target check ./redis", 0));
+    assert!(!printed.contains("No disk fault reaches"), "{printed}");
     insta::assert_snapshot!(read(file).strip_prefix(description).unwrap());
 }
 

@@ -4,6 +4,7 @@
 
 use super::subject::Subject;
 use crate::store::files;
+use crate::target::system::Description;
 use ordeal_nemesis::Node;
 use ordeal_nemesis::process::Lifecycle as _;
 use std::cmp::Reverse;
@@ -23,6 +24,11 @@ pub(super) fn changed_by(subject: &Subject<'_>, nodes: &[Node], since: SystemTim
     let run = subject.setting.directory.path();
     let run = run.canonicalize().unwrap_or_else(|_| run.to_owned());
 
+    // With overlays, the project and the rest of the machine are on a node's disk too.
+    let system = subject.plan.cluster.system.as_ref();
+    let has_overlays = system.is_some_and(Description::has_literal_commands)
+        && subject.setting.site.has_private_namespaces();
+
     let mut sizes = BTreeMap::new();
     for &node in nodes {
         let home = run.join(format!("nodes/{node}"));
@@ -30,6 +36,7 @@ pub(super) fn changed_by(subject: &Subject<'_>, nodes: &[Node], since: SystemTim
             (home.join(IMAGE_CHANGES), ""),
             (home.clone(), "{home}"),
             (run.join("shared"), "{shared}"),
+            (run.join("secrets"), "{secrets}"),
             (run.join("target"), "{dir}"),
         ];
         let in_places = places.iter().flat_map(|(directory, _)| files(directory));
@@ -40,7 +47,12 @@ pub(super) fn changed_by(subject: &Subject<'_>, nodes: &[Node], since: SystemTim
             let is_provided = PROVIDED
                 .iter()
                 .any(|name| path.starts_with(home.join(name)));
-            if let Some(size) = size_if_changed(&handle, since).filter(|_| !is_provided) {
+            let is_on_overlay =
+                has_overlays && !path.starts_with(&run) && !path.starts_with("/dev");
+            if is_provided || is_on_overlay {
+                continue;
+            }
+            if let Some(size) = size_if_changed(&handle, since) {
                 sizes.insert(abbreviate(&path, &places), size);
             }
         }

@@ -38,9 +38,6 @@ pub(super) struct Pool {
     ready_timeout: Duration,
 }
 
-// A panic leaves a `OnceCell` empty, which is a valid state. `System` is public and unwind-safe.
-impl std::panic::UnwindSafe for Pool {}
-
 /// The network namespace in which a program runs, and the node to which it sends requests.
 type Route = (Option<PathBuf>, SocketAddr);
 

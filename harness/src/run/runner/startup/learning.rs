@@ -156,6 +156,11 @@ impl Laboratory for Experiments<'_> {
         paused.map(drop).map_err(|error| error.to_string())
     }
 
+    fn kill(&self, node: usize) -> Result<(), String> {
+        let killed = self.run.deployed.nodes.kill(node_at(node));
+        killed.map(drop).map_err(|error| error.to_string())
+    }
+
     fn resume_all(&self) -> Result<(), String> {
         let nodes = &self.run.deployed.nodes;
         for node in self.nodes() {

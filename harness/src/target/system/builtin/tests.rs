@@ -142,6 +142,10 @@ impl Laboratory for Cluster {
         Ok(())
     }
 
+    fn kill(&self, node: usize) -> Result<(), String> {
+        self.pause(node)
+    }
+
     fn resume_all(&self) -> Result<(), String> {
         self.store.lock().paused.clear();
         Ok(())

@@ -11,6 +11,9 @@ pub(crate) trait Laboratory {
     /// Pauses the node with the zero-based index `node`.
     fn pause(&self, node: usize) -> Result<(), String>;
 
+    /// Kills the node with the zero-based index `node`.
+    fn kill(&self, node: usize) -> Result<(), String>;
+
     /// Resumes all nodes.
     fn resume_all(&self) -> Result<(), String>;
 }

@@ -357,8 +357,9 @@ impl Learner {
             return Ok(BTreeSet::new());
         }
 
+        // This is the last experiment, so the node need not return.
         laboratory
-            .pause(first.node)
+            .kill(first.node)
             .map_err(LearningError::Unclear)?;
         let mut words = None;
         let end = Instant::now() + ELECTION_TIME;
@@ -375,7 +376,6 @@ impl Learner {
                 }
             }
         }
-        laboratory.resume_all().map_err(LearningError::Unclear)?;
         Ok(words.unwrap_or_default())
     }
 
