@@ -15,6 +15,7 @@ use std::{
 };
 
 pub(crate) use self::pacing::Pacing;
+use self::pacing::RejoinTest;
 use self::{
     lag::Lag,
     pacing::{PacedRun, Pacer, Progress},
@@ -42,6 +43,17 @@ const POLL_INTERVAL: Duration = Duration::from_millis(5);
 impl FaultDriver<'_> {
     /// Runs `schedule` as [`Injector::run`] describes, and delays it as `pacing` requires.
     pub fn run(&self, schedule: &FaultPlan, pacing: &Pacing<'_>) -> PacedRun {
+        self.run_with_rejoins(schedule, pacing, &|_| true)
+    }
+
+    /// Does the same as [`Self::run`], but a recovery also needs `have_rejoined` to return true for
+    /// the time at which the last fault ended.
+    pub fn run_with_rejoins(
+        &self,
+        schedule: &FaultPlan,
+        pacing: &Pacing<'_>,
+        have_rejoined: RejoinTest<'_>,
+    ) -> PacedRun {
         // Take the checkpoint to which `damage NODE: restore` rolls a disk back.
         if let Some(disks) = &self.backends.disks {
             disks.remember();
@@ -55,7 +67,7 @@ impl FaultDriver<'_> {
 
         let mut run = PacedRun::default();
         thread::scope(|scope| {
-            let mut scheduler = Scheduler::new(self, pacing, &reservations);
+            let mut scheduler = Scheduler::new(self, pacing, have_rejoined, &reservations);
             for fault in &faults {
                 scheduler.start_when_due(scope, fault);
             }
@@ -112,6 +124,7 @@ impl<'scope> Scheduler<'scope> {
     fn new(
         driver: &'scope FaultDriver<'scope>,
         pacing: &'scope Pacing<'scope>,
+        have_rejoined: RejoinTest<'scope>,
         reservations: &'scope NodeReservations,
     ) -> Self {
         Self {
@@ -119,7 +132,7 @@ impl<'scope> Scheduler<'scope> {
             pacing,
             reservations,
             origin: Instant::now(),
-            pacer: Pacer::new(driver, pacing),
+            pacer: Pacer::new(driver, pacing, have_rejoined),
             lag: Lag::default(),
             launched: Vec::new(),
         }

@@ -140,9 +140,9 @@ impl<'a> Nemesis<'a> {
                 has_leader,
                 time: plan.phases.time.0,
                 writes: &|| self.progress(),
-                have_rejoined: &|since| self.have_rejoined(since),
             };
-            return injector.run(schedule, &pacing);
+            let have_rejoined = |since| self.have_rejoined(since);
+            return injector.run_with_rejoins(schedule, &pacing, &have_rejoined);
         }
 
         if let Some(disks) = &context.backends.disks {

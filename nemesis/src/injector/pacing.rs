@@ -52,9 +52,10 @@ pub struct Pacing<'a> {
     pub time: Duration,
     /// A function that returns the number of writes acknowledged so far.
     pub writes: &'a (dyn Fn() -> u64 + Sync),
-    /// A function that returns true if the nodes have rejoined since the given time, or need not.
-    pub have_rejoined: &'a (dyn Fn(Instant) -> bool + Sync),
 }
+
+/// A function that returns true if the nodes have rejoined since the given time, or need not.
+pub(super) type RejoinTest<'a> = &'a (dyn Fn(Instant) -> bool + Sync);
 
 impl Pacing<'_> {
     /// The pacing of a schedule that runs as written.
@@ -64,7 +65,6 @@ impl Pacing<'_> {
         has_leader: false,
         time: Duration::MAX,
         writes: &|| 0,
-        have_rejoined: &|_| true,
     };
 
     pub(super) fn is_on(&self) -> bool {
@@ -157,6 +157,7 @@ impl<'a> Progress<'a> {
 pub(super) struct Pacer<'a> {
     driver: &'a FaultDriver<'a>,
     pacing: &'a Pacing<'a>,
+    have_rejoined: RejoinTest<'a>,
     started: Instant,
     /// The started faults that may still delay another one.
     recent: Vec<&'a Progress<'a>>,
@@ -177,10 +178,15 @@ impl Waiter for Pacer<'_> {
 }
 
 impl<'a> Pacer<'a> {
-    pub(super) fn new(driver: &'a FaultDriver<'a>, pacing: &'a Pacing<'a>) -> Self {
+    pub(super) fn new(
+        driver: &'a FaultDriver<'a>,
+        pacing: &'a Pacing<'a>,
+        have_rejoined: RejoinTest<'a>,
+    ) -> Self {
         Self {
             driver,
             pacing,
+            have_rejoined,
             started: Instant::now(),
             recent: Vec::new(),
             busy_until_ms: 0,
@@ -231,7 +237,7 @@ impl<'a> Pacer<'a> {
         let has_recovered = |pacer: &mut Self| {
             let lacks_leader = pacer.pacing.has_leader && pacer.lacks_leader();
             let has_written = (pacer.pacing.writes)() > last.writes;
-            !lacks_leader && has_written && (pacer.pacing.have_rejoined)(last.time)
+            !lacks_leader && has_written && (pacer.have_rejoined)(last.time)
         };
         let timeouts = self.driver.timeouts;
         let deadline = self

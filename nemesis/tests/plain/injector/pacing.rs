@@ -30,7 +30,6 @@ fn run(
         has_leader: true,
         time: Duration::from_millis(time_ms),
         writes,
-        have_rejoined: &|_| true,
     };
     fixture.with_injector(NODES, &fixture.backends(), faults, |injector, schedule| {
         injector.drive(|driver| driver.run(&schedule.clone().into(), &pacing))
