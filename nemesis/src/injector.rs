@@ -15,10 +15,9 @@ use std::{
 };
 
 pub(crate) use self::pacing::Pacing;
-use self::pacing::RejoinTest;
 use self::{
     lag::Lag,
-    pacing::{PacedRun, Pacer, Progress},
+    pacing::{PacedRun, Pacer, Progress, RejoinTest},
 };
 #[allow(deprecated, reason = "re-exported at its released path")]
 pub use crate::compat::{FaultEvent, FaultRecord, Injector, Patience, Step, trusted_caches};

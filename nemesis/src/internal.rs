@@ -75,7 +75,7 @@ pub use crate::{
         events::{EventTraps, Occurrence},
         protocol::ProtocolTraps,
     },
-    unprivileged::{create_relay, needs_namespaces},
+    unprivileged::{create_relay, create_routing_relay, needs_namespaces},
 };
 
 /// Forks this process.

@@ -18,13 +18,27 @@ pub(crate) const NEEDS_FUSE: &str = "it needs the simulated disk, and so namespa
 
 /// Creates the network for `nodes` nodes. `mark` is the tag that identifies the run's processes. A
 /// process can have only one seccomp listener, so the network also passes each node's system calls
-/// to the backends for `disks` and `clocks`. With `localhost`, the nodes reach each other on
-/// loopback addresses.
+/// to the backends for `disks` and `clocks`.
 ///
 /// # Errors
 ///
 /// Fails if `nodes` is out of range, or the relay cannot be started.
 pub fn create_relay(
+    mark: Mark,
+    nodes: u16,
+    disks: Option<Arc<SeccompDisks>>,
+    clocks: Option<Arc<VdsoClocks>>,
+) -> Result<Relay, NetworkError> {
+    create_routing_relay(mark, nodes, disks, clocks, None)
+}
+
+/// Does the same as [`create_relay`]. With `localhost`, the nodes reach each other on loopback
+/// addresses.
+///
+/// # Errors
+///
+/// Fails if `nodes` is out of range, or the relay cannot be started.
+pub fn create_routing_relay(
     mark: Mark,
     nodes: u16,
     disks: Option<Arc<SeccompDisks>>,

@@ -107,7 +107,7 @@ pub(super) fn examine_seccomp(sandbox: &Sandbox) -> Row {
 pub(super) fn examine_with_relay(mark: Mark) -> Row {
     seccomp_row(with_retry(|budget| {
         let disks = scratch_disks()?;
-        let relay = create_relay(mark, 1, Some(Arc::clone(&disks)), None, None)?;
+        let relay = create_relay(mark, 1, Some(Arc::clone(&disks)), None)?;
         check_sync_fails_until_healed(&relay, None, &disks, budget)
     }))
 }

@@ -28,7 +28,7 @@ pub fn examine_unprivileged(mark: Mark, plan: Option<&FaultPlan>) -> Vec<Row> {
     };
     let effects = BTreeSet::from_iter(effects.into_iter().map(as_client));
 
-    let relay = with_retry(|_| Ok(create_relay(mark, 1, None, None, None)?));
+    let relay = with_retry(|_| Ok(create_relay(mark, 1, None, None)?));
     let network = relay.as_ref().map(|relay| relay as &dyn Network);
 
     let examine = |class| {

@@ -19,7 +19,7 @@ use ordeal_nemesis::{
     DiskFaultKind, Endpoint,
     clock::VdsoClocks,
     disk::{Directories, Disks, FuseDisks, SeccompDisks},
-    internal::{InterceptingDisks, Localhost, create_relay, route_localhost},
+    internal::{InterceptingDisks, Localhost, create_routing_relay, route_localhost},
     network::{CLIENT_ADDRESS, Network},
     process::{Lifecycle, Processes, SpawnOptions},
     sandbox::Sandbox,
@@ -249,7 +249,7 @@ fn behind_the_relay(program: &Program) -> String {
         SlowFsync(Duration::ZERO),
     ];
     let disks = Arc::new(SeccompDisks::new(paths(&data), &faults.into()).unwrap());
-    let relay = create_relay(
+    let relay = create_routing_relay(
         support::mark_in_sandbox(),
         1,
         Some(disks),

@@ -10,7 +10,7 @@ use std::{
 use nix::sys::socket::{SockaddrIn, connect};
 use ordeal_nemesis::{
     Edge, Node,
-    internal::{Localhost, Mark, create_relay, route_localhost},
+    internal::{Localhost, Mark, create_routing_relay, route_localhost},
     network::Network,
     sandbox::Sandbox,
 };
@@ -48,7 +48,7 @@ fn peers_are_reached_through_iptables(sandbox: &Sandbox) {
 
 fn peers_are_reached_through_the_relay(mark: Mark) {
     let localhost = Localhost::new(|conflict| panic!("{conflict}"));
-    let relay = create_relay(mark, 3, None, None, Some(&localhost)).unwrap();
+    let relay = create_routing_relay(mark, 3, None, None, Some(&localhost)).unwrap();
     check_all(&relay);
     // This needs a whole process inside the node's namespace, so the harness tests it there.
     port_that_the_kernel_chose_is_reached(&relay);

@@ -47,7 +47,7 @@ pub(crate) fn cases() -> Vec<Case> {
 const SILENCE: Duration = Duration::from_millis(100);
 
 fn relay(mark: Mark) -> Relay {
-    create_relay(mark, 2, None, None, None).unwrap()
+    create_relay(mark, 2, None, None).unwrap()
 }
 
 fn listen(relay: &Relay, node: Node, ip: &'static str) -> TcpListener {

@@ -23,7 +23,9 @@ use crate::target::{ClientError, NODE_IP_VARIABLE, NodeSpec};
 use ordeal_nemesis::Node;
 use ordeal_nemesis::clock::{Clocks, VdsoClocks};
 use ordeal_nemesis::disk::{DiskError, Disks};
-use ordeal_nemesis::internal::{Denial, Localhost, Mark, Relay, create_relay, route_localhost};
+use ordeal_nemesis::internal::{
+    Denial, Localhost, Mark, Relay, create_routing_relay, route_localhost,
+};
 use ordeal_nemesis::network::{Backend, Network};
 use ordeal_nemesis::process::{NodeCommand, Processes, SpawnOptions, UnexpectedExit};
 use ordeal_nemesis::sandbox::Sandbox;
@@ -81,7 +83,7 @@ impl LocalSite {
             Isolation::Unprivileged(mark) => {
                 let disks = self.disks.map(|_| seccomp_disks(plan, &setting.directory));
                 let disks = disks.transpose()?.map(Arc::new);
-                let relay = create_relay(*mark, nodes, disks.clone(), clocks, localhost)?;
+                let relay = create_routing_relay(*mark, nodes, disks.clone(), clocks, localhost)?;
                 let relay = Arc::new(relay);
                 CreatedNetwork {
                     network: relay.clone(),

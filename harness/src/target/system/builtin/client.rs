@@ -247,7 +247,7 @@ fn content(read: &Operation, response: &Response, has_large_values: bool) -> Opt
         None if has_large_values && begins_like_large_value(&text) => {
             String::from_iter(text.chars().take(FOREIGN_CHARS_MAX)).into()
         }
-        // Some servers put an error message or the leader's address in the place of the value.
+        // Some servers put an error message or the leader's address where the value belongs.
         None => return None,
     };
     Some(Content { value, version })

@@ -294,7 +294,7 @@ read = { request = 'Get', body.key = '{key}' }
     const PROTO: &str = "syntax = 'proto3';\nimport 'api/entry.proto';\nservice Kv {\n\
                          rpc Get(Entry) returns (Entry);\nrpc Put(Entry) returns (Entry);\n}";
 
-    /// Reads a gRPC target whose files have the text `to` in the place of `from`.
+    /// Reads a gRPC target in whose files `from` is replaced by `to`.
     fn read_grpc(from: &str, to: &str) -> Result<Description, String> {
         let directory = tempfile::tempdir().unwrap();
         let entry = "syntax = 'proto3'; message Entry { string key = 1; bytes value = 2; }";

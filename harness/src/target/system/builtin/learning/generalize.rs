@@ -204,7 +204,7 @@ fn pointer_to_value(hits: &[(&Response, String)]) -> Option<Selector> {
     pointers.find(has_all_values).map(Selector::Pointer)
 }
 
-/// Returns an expression for the bodies of `hits`, with `group` in the place of the value.
+/// Returns an expression for the bodies of `hits`, in which `group` replaces the value.
 fn pattern_of_value(hits: &[(&Response, String)], group: &str) -> Regex {
     let alternative = |(hit, value): &(&Response, String)| {
         let (before, after) = hit.body.split_once(value.as_str())?;

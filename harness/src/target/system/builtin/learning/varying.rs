@@ -46,7 +46,7 @@ pub(super) fn differing_words(one: &Response, other: &Response) -> BTreeSet<Stri
         .collect()
 }
 
-/// Makes `rules` accept any word in the place of one of `names`, or of a word of a date.
+/// Makes `rules` accept any word instead of one of `names`, or of a word of a date.
 pub(super) fn loosen(rules: &mut Operation, names: &BTreeSet<String>) {
     let varies = |word: &str| names.contains(word) || CALENDAR.contains(&word);
     // A letter after a backslash is a class, such as `\d`, and not part of a word.
