@@ -44,7 +44,9 @@ fn verdict_begins_with_failures_that_needed_no_fault() {
         "nodes = 3\nnemesis = 'none'\ntime = '10s'\nrate = 60\n{clients}"
     ));
     let verdict = stdout(&results.simulate_with(with_latency(400), &[&plan]));
-    assert_contains(verdict.split("\n\n").next().unwrap(), &["--op-timeout"]);
+    let (headline, details) = verdict.split_once("\n\n").unwrap();
+    assert_contains(headline, &["failed without any fault"]);
+    assert_contains(details, &["--op-timeout"]);
 }
 
 fn target_sets_its_pace_and_its_size() {
