@@ -81,7 +81,7 @@ impl Localhost {
 
     /// Records the port at which clients reach each node. Call it before any node starts.
     pub fn set_client_ports(&self, ports: &[u16]) {
-        // Clients tell the nodes apart by their addresses, so one port for all of them works. If
+        // Clients identify the nodes by their addresses, so one port for all of them works. If
         // the ports differ, each is meant for one node.
         if ports.iter().all(|port| *port == ports[0]) {
             return;

@@ -52,7 +52,7 @@ pub(super) trait SubstituteNamespace: Debug + Send + Sync {
     /// Adapts the network to the node's current sockets. Returns those that listen.
     fn refresh(&self) -> Vec<SocketAddrV4>;
 
-    /// Returns the address to which the node asked to bind `socket`, if that is one of its own.
+    /// Returns the address to which the node tried to bind `socket`, if that is one of its own.
     fn requested_address(&self, socket: &Row) -> Option<SocketAddr>;
 
     /// See [`Namespace::missing_ports`].
@@ -64,7 +64,7 @@ pub(super) trait Routing: Debug + Send + Sync {
     /// Applies it to the calling thread and whatever that starts. This cannot be undone.
     fn enter(&self) -> io::Result<()>;
 
-    /// Returns the address to which the node asked to bind `socket`, if it got another one.
+    /// Returns the address to which the node tried to bind `socket`, if it got another one.
     fn requested_address(&self, socket: &Row) -> Option<SocketAddr>;
 
     /// See [`Namespace::missing_ports`].
@@ -260,7 +260,7 @@ impl Namespace {
         }
     }
 
-    /// Returns the TCP addresses on which the node listens, as it asked for them, in ascending
+    /// Returns the TCP addresses on which the node listens, as it requested them, in ascending
     /// order. Unlike [`Self::listeners`], it includes those that no other endpoint can reach.
     #[doc(hidden)]
     pub fn listening_addresses(&self) -> io::Result<Vec<SocketAddr>> {

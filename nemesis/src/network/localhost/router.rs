@@ -31,7 +31,7 @@ use crate::{
 #[derive(Debug, Clone)]
 pub(crate) struct Router {
     translator: Translator,
-    /// The address that the node asked for, by the inode of each socket that got another one.
+    /// The address that the node requested, by the inode of each socket that got another one.
     requested: Arc<Mutex<BTreeMap<u64, SocketAddr>>>,
 }
 
@@ -101,7 +101,7 @@ impl Router {
         Ok(SyscallReply::Continue)
     }
 
-    /// Answers `getsockname` with the address that the node asked for, which it may announce or
+    /// Answers `getsockname` with the address that the node requested, which it may announce or
     /// compare with its configuration.
     fn report_name(&self, call: &Syscall) -> io::Result<SyscallReply> {
         let requested = |(_, inode)| lock(&self.requested).get(&inode).copied();

@@ -45,7 +45,7 @@ pub(in crate::network) struct Translator {
     addresses: Arc<[Ipv4Addr]>,
     /// Whether the processes are commands that the harness runs next to the node.
     is_visitor: bool,
-    /// The inodes of the sockets that have asked for `IPV6_V6ONLY`.
+    /// The inodes of the sockets that have requested `IPV6_V6ONLY`.
     v6_only: BTreeSet<u64>,
     /// For each port, the socket that receives the traffic for the node's address.
     exposed: BTreeMap<Port, (LocalAddress, HeldSocket)>,
@@ -54,7 +54,7 @@ pub(in crate::network) struct Translator {
     replaced: BTreeMap<Node, Ipv4Addr>,
 }
 
-/// The address to which a process asks to bind a socket.
+/// The address to which a process tries to bind a socket.
 #[derive(Debug, Clone, Copy)]
 struct LocalAddress {
     /// An IPv4-mapped address appears as an IPv4 one.
