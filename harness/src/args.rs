@@ -32,12 +32,13 @@ pub(crate) use serve::ServeArgs;
 pub(crate) use session::SessionArgs;
 pub(crate) use target::{AdapterArgs, Language, Library, NewArgs, TargetCheckArgs, TargetCommand};
 
+use crate::campaign::Shard;
 use crate::config::names::{self, UnknownName};
 use crate::config::version;
 use crate::evidence::resolve_plan;
 use crate::failure::Failure;
 use crate::plan::{Draft, NO_WORKLOAD, PlanError, complete_nemesis, read_named_files};
-use crate::store::confined;
+use crate::store::{clusters, confined};
 use crate::target::{Targets, system};
 use clap::builder::{PossibleValue, TypedValueParser};
 use clap::error::{ContextKind, ContextValue};
@@ -148,7 +149,10 @@ pub(crate) struct LaunchArgs {
 #[derive(Args, Clone, Debug)]
 #[command(mut_arg("shard", |flag| flag.requires("runs")))]
 #[command(group = clap::ArgGroup::new("many").args(["runs", "budget"]).multiple(true))]
-#[command(mut_arg("jobs", |flag| flag.requires("many")))]
+#[command(mut_arg("jobs", |flag| flag.conflicts_with("pause_on_violation").help(
+    "Share the run's episodes among N clusters, or as many as this machine carries with `auto`. \
+     With --runs or --budget: the number of concurrent runs"
+)))]
 #[command(mut_arg("stop_at_first", |flag| flag.requires("many")))]
 #[command(mut_arg("baseline", |flag| flag.requires("many")))]
 #[command(mut_arg("regressions", |flag| flag.requires("many")))]
@@ -182,6 +186,9 @@ pub(crate) struct RunArgs {
     /// Exit when the parent process PID exits
     #[arg(long, value_name = "PID", hide = true)]
     pub(crate) with_parent: Option<u32>,
+    /// Play only the episodes of cluster N of M, and report the progress to the parent process
+    #[arg(long, value_name = "N/M", hide = true, requires = "with_parent")]
+    pub(crate) cluster: Option<Shard>,
     /// The target.toml from which the parent process has just read the plan's target
     #[arg(long, value_name = "PATH", hide = true)]
     pub(crate) target_file: Option<PathBuf>,
@@ -368,7 +375,11 @@ impl RunArgs {
                 let message = format!("no such plan file; did you mean `{meant}`?");
                 return Err(Failure::in_file(plan, message));
             }
-            *plan = checked_plan(plan, resolve_plan(plan))?;
+            // In the directory of a run on several clusters, `plan.toml` has only one's episodes.
+            let own = resolve_plan(plan);
+            let whole = own.with_file_name(clusters::WHOLE_PLAN);
+            let is_whole = plan.is_dir() && whole.exists();
+            *plan = checked_plan(plan, if is_whole { whole } else { own })?;
         }
         Ok(self.complete(targets)?)
     }

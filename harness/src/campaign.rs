@@ -13,6 +13,7 @@
 //! A *case* is one run, and a *shard* is the part of the cases that one machine executes. The
 //! *pool* runs them concurrently.
 
+mod capacity;
 mod child;
 mod directory;
 mod journal;
@@ -28,6 +29,7 @@ mod shard;
 mod shrink;
 mod summary;
 
+pub(crate) use capacity::Capacity;
 pub(crate) use child::{
     CheckedChild, ChildOptions, ChildRun, claim, earlier_violation, no_verdict, not_started, run,
 };

@@ -45,6 +45,7 @@ mod tests;
 mod unfit_results;
 mod unhealed;
 mod unsettled;
+pub(crate) mod whole;
 mod witness;
 
 pub(crate) use distinct::{identify_findings, new_occurrences};
@@ -160,6 +161,7 @@ pub(crate) fn verdict(run: &str, input: &Input<'_>) -> Result<Verdict, Failure> 
         responders_known: record.responders_known,
         own_commands: record.own_commands,
         not_exercised: Some(survey.not_exercised.clone()),
+        clusters: Vec::new(),
     };
 
     verdict.excuses = ruling::applied_excuses(&rulings);

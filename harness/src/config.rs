@@ -5,6 +5,7 @@ pub(crate) mod alias;
 pub(crate) mod capacity;
 pub(crate) mod file_kind;
 pub(crate) mod guarantees;
+pub(crate) mod jobs;
 pub(crate) mod level;
 pub(crate) mod limit;
 pub(crate) mod names;

@@ -116,12 +116,16 @@ fn has_line(logs: &NodeLogs, pattern: &str, time: Option<Time>) -> bool {
 }
 
 /// Reads the run at `path` and its verdict, as [`open_with_verdict`] does. Also identifies the
-/// findings of a verdict that an older version stored without them.
+/// findings of a verdict that an older version stored without them. For a run on several clusters,
+/// it returns the verdict of the one whose evidence the directory has.
 ///
 /// # Errors
 /// If `path` is not a finished run, or its history cannot be read.
 pub(crate) fn open_with_findings(path: &Path) -> Result<(StoredRun, Verdict), Failure> {
     let (opened, mut verdict) = open_with_verdict(path)?;
+    if !verdict.clusters.is_empty() {
+        verdict = opened.own_verdict()?;
+    }
     if verdict.findings.is_empty() && verdict.exit().validity() == Validity::Invalid {
         identify_stored_findings(&mut verdict, &opened.evidence)?;
     }

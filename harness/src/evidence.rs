@@ -23,6 +23,7 @@ pub(crate) use record::{
 use crate::failure::Failure;
 use crate::output::printable;
 use crate::plan::{Plan, read_stored};
+use crate::store::clusters::OWN_VERDICT;
 use crate::store::{HistoryFile, RunDirectory, confined};
 use crate::verdict::Verdict;
 use ordeal_checker::history::Time;
@@ -62,6 +63,18 @@ pub(crate) struct StoredRun {
     /// Whether the evidence suffices to repeat all checks. Early versions did not write
     /// `course.json`.
     pub(crate) is_complete: bool,
+}
+
+impl StoredRun {
+    /// Reads the verdict of this evidence alone, for a run on several clusters.
+    ///
+    /// # Errors
+    /// If its file is missing or malformed.
+    pub(crate) fn own_verdict(&self) -> Result<Verdict, Failure> {
+        let path = self.directory.file(OWN_VERDICT);
+        let missing = || Failure::in_file(&path, "it is missing; copy the whole run directory");
+        read_json(&path)?.ok_or_else(missing)
+    }
 }
 
 /// The possible locations of a run, relative to a directory that the user names.

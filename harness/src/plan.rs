@@ -96,7 +96,9 @@ use cluster::ClusterSettings;
 use injection::InjectionSettings;
 use ordeal_nemesis::Node;
 use ordeal_nemesis::disk::DEFAULT_CAPACITY;
-use ordeal_nemesis::internal::{FaultKind, FaultPlan, Forecast, ScheduledFault, extension_factor};
+use ordeal_nemesis::internal::{
+    EpisodeRecord, FaultKind, FaultPlan, Forecast, ScheduledFault, extension_factor,
+};
 use ordeal_nemesis::planner::Nemesis;
 use ordeal_workloads::mix::RequestSettings;
 use ordeal_workloads::workload::Workload;
@@ -114,6 +116,8 @@ pub(crate) const FORMAT: u32 = 1;
 /// The number of distinct themes from which a default run limits each theme to a quarter of its
 /// time. With fewer themes, some theme must take at least a quarter.
 const SHARING_THEMES_MIN: usize = 5;
+/// The number of steps that take as long as an election at the end of a run, with its reads.
+const STEPS_PER_CLOSING_ELECTION: u32 = 5;
 
 /// The complete configuration of a run. [`validate`] creates one, and [`read_stored`] reads one
 /// back.
@@ -290,6 +294,16 @@ impl Plan {
             || !self.phases.closing.is_empty()
     }
 
+    /// Returns the name of a run of this plan, which follows the time in that of its directory.
+    pub(crate) fn run_name(&self) -> String {
+        format!(
+            "{}-{}-{}",
+            self.cluster.target,
+            self.workload_name(),
+            self.seed
+        )
+    }
+
     /// Returns the initial estimate of how long each episode takes, which the run revises later.
     ///
     /// An episode plays one theme, which is a dangerous situation, for several rounds. In a default
@@ -304,13 +318,27 @@ impl Plan {
         let estimates = episodes
             .chunks(1)
             .map(|episode| self.cluster.estimate(episode));
-        Forecast::new(estimates.collect(), has_shares)
+        // Each node leads in turn, and then all restart and elect another leader.
+        let elections = if self.phases.closing.is_empty() {
+            1
+        } else {
+            u32::from(self.cluster.nodes) + 2
+        };
+        let ending_steps = elections * STEPS_PER_CLOSING_ELECTION;
+        Forecast::new(episodes.iter().zip(estimates), ending_steps, has_shares)
     }
 
-    /// Returns the estimated time of all episodes, including the rounds that they may add.
-    pub(crate) fn episode_time(&self) -> Duration {
+    /// Returns the time that all episodes need at the pace of those that were `played`, including
+    /// the rounds that they may add.
+    pub(crate) fn episode_time(&self, played: &[EpisodeRecord]) -> Duration {
         let episodes = self.faults.episodes();
-        self.cluster.estimate(episodes) * extension_factor(episodes)
+        let mut forecast = self.forecast();
+        for record in played.iter().filter(|record| record.halt.is_none()) {
+            if let Some(episode) = episodes.get(record.number.wrapping_sub(1)) {
+                forecast.note(episode, record);
+            }
+        }
+        forecast.all_episodes() * extension_factor(episodes)
     }
 
     /// Returns true if the plan must name a node that substitutes for the leader, because some
@@ -379,10 +407,5 @@ impl Plan {
         // Unsurvivable faults may destroy committed log entries, including membership changes, so
         // the voters could then change without a request even in a correct cluster.
         is_promised && !self.injection.unsurvivable && self.cluster.external().is_none()
-    }
-
-    /// Returns true if the run looks for violations while it is in progress.
-    pub(crate) fn watches_for_violations(&self) -> bool {
-        self.phases.stop_on_violation || self.faults.source() == FaultSource::Prompt
     }
 }

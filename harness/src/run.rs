@@ -45,6 +45,7 @@ mod restart_requests;
 mod revival;
 mod shards;
 mod site;
+mod snapshot_signs;
 mod tasks;
 
 // Clients.
@@ -73,6 +74,7 @@ mod session;
 mod line_pattern;
 mod live;
 mod live_known;
+mod progress;
 mod reboot;
 mod recorder;
 mod recording;
@@ -84,6 +86,9 @@ pub(crate) use error::{DeclarationError, RunError};
 pub(crate) use inspection::{Grade, InspectionResult, Outlook, inspect, schedule_declared};
 pub(crate) use interaction::Interaction;
 pub(crate) use interrupt::{Interrupt, on_signals};
+pub(crate) use progress::{
+    Progress, SILENCE_MAX, Update, episode_line, event_line, status_bar, timestamped,
+};
 pub(crate) use session::SESSION_FILE;
 pub(crate) use setting::{RunSetting, Site};
 pub use site::{DeploymentRequest, Provider};

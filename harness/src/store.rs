@@ -3,6 +3,7 @@
 
 mod alarm;
 mod approvals;
+pub(crate) mod clusters;
 pub(crate) mod confined;
 mod files;
 mod history;

@@ -13,7 +13,7 @@ use crate::finding::check::Check;
 use crate::finding::facts::{
     AppliedExcuse, Convergence, EpisodeRef, Group, Hint, LostFiles, Outcomes, OwnCommands, TraceGap,
 };
-use crate::finding::facts::{CutShort, Cutoff, Share};
+use crate::finding::facts::{CutShort, Cutoff, Share, Unreached};
 use crate::finding::known::KnownEntry;
 use crate::finding::signature::Signature;
 use crate::output::node_names::NodeNames;
@@ -128,6 +128,22 @@ pub(crate) struct Verdict {
     /// The faults and workloads that the run did not test. Older versions did not store them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) not_exercised: Option<NotExercised>,
+    /// The clusters that have shared the run's episodes, if there were several.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) clusters: Vec<ClusterResult>,
+}
+
+/// The result of one of several clusters.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ClusterResult {
+    pub(crate) number: u16,
+    /// Whether the run directory has this cluster's evidence. The others are in `clusters/NUMBER`.
+    pub(crate) is_shown: bool,
+    /// The number of its episodes.
+    pub(crate) episodes: usize,
+    /// The exit code that it would have alone.
+    pub(crate) exit: u8,
+    pub(crate) has_findings: bool,
 }
 
 /// The violations of a run that have one signature, which identifies a bug across runs. They are
@@ -172,11 +188,14 @@ impl From<WithKnown> for Exit {
     }
 }
 
-/// The fault classes and workloads that a run did not exercise.
+/// The fault classes, situations and workloads that a run did not exercise.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct NotExercised {
     /// The classes without a confirmed fault.
     pub(crate) fault_classes: Vec<FaultKind>,
+    /// The situations that a default run did not reach. Older versions did not store them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) situations: Vec<Unreached>,
     /// The workloads that the target supports, but of which no operation succeeded.
     pub(crate) workloads: Vec<String>,
 }

@@ -16,6 +16,7 @@
 //! | [`Watch`] | `wait` and `expect` |
 //! | [`CurrentGate`], [`ClosedLinks`] | `gate`; `release` and `drop` |
 //! | [`Steering`] | `campaign` and `elect` |
+//! | [`Lagging`] | `lag` |
 //! | [`Recovery`] | the wait until every node serves again |
 //! | [`StepLog`] | the reports of outcomes |
 //!
@@ -29,6 +30,7 @@ mod aiming;
 mod cluster;
 mod demand;
 mod gates;
+mod lagging;
 mod open_faults;
 mod outcome;
 mod poller;
@@ -50,12 +52,15 @@ use std::{collections::BTreeSet, time::Duration};
 pub(crate) use self::settings::ACTION_TIMEOUT;
 pub use self::{
     cluster::{AimedProgress, Answers, Cluster, FaultRequest, FaultStatus},
-    outcome::{Break, ElectionResult, Halt, Outage, Outcome, RoundRecord, StepEvent, StepStatus},
+    outcome::{
+        Break, ElectionResult, Halt, Lag, Outage, Outcome, RoundRecord, StepEvent, StepStatus,
+    },
     settings::{Demand, EngineSettings, Limits, Policy, Successes},
     source::{ListedSteps, NumberedStep, StepSource},
 };
 use self::{
     gates::{ClosedLinks, CurrentGate},
+    lagging::Lagging,
     open_faults::{NewFault, OpenFault, SETUP_ROUND},
     outcome::StepResult,
     recovery::Recovery,
@@ -74,6 +79,8 @@ use crate::{
     text::joined,
 };
 
+const UNSTEERABLE: &str = "the elections cannot be steered";
+
 /// The interpreter of the step language.
 pub struct Engine<'a> {
     testbed: Testbed<'a>,
@@ -81,6 +88,7 @@ pub struct Engine<'a> {
     resolver: Resolver<'a>,
     gate: CurrentGate,
     steering: Steering<'a>,
+    lagging: Lagging,
     recovery: Recovery,
     log: StepLog,
 }
@@ -98,6 +106,7 @@ impl<'a> Engine<'a> {
             resolver: Resolver::new(settings, strategy),
             gate: CurrentGate::default(),
             steering: Steering::new(strategy),
+            lagging: Lagging::default(),
             recovery: Recovery::default(),
             log: StepLog::new(settings.policy.checked_steps),
         }
@@ -144,13 +153,14 @@ impl<'a> Engine<'a> {
     /// Begins a step, and executes it unless its round is cut short; see [`Self::play_round`].
     fn run_step(&mut self, numbered: &NumberedStep, cutoff: Option<Duration>) -> Outcome {
         self.testbed.poller.begin_step()?;
+        self.testbed.cluster_mut().note_activity(&numbered.step);
         self.log.report_start(self.testbed.cluster_mut(), numbered);
 
         let reason = match cutoff {
             Some(time) if time <= Duration::from_nanos(self.now_ns()) => {
                 "the theme has used its share of the run"
             }
-            Some(_) if self.is_steering_futile() => "the elections cannot be steered",
+            Some(_) if self.is_steering_futile() => UNSTEERABLE,
             _ => return self.execute(&numbered.step),
         };
         Err(Break::Missed(reason.to_owned()))
@@ -260,6 +270,10 @@ impl<'a> Engine<'a> {
                 candidate,
                 voters,
             } => {
+                // A theme goes on without the election, which would only run out of time again.
+                if self.steering.is_futile() && testbed.settings.policy.waits == Waits::Adaptive {
+                    return Err(Break::Failed(UNSTEERABLE.to_owned()));
+                }
                 let ballot = Ballot::resolve(*goal, candidate, voters.as_ref(), testbed, resolver)?;
                 self.steering.steer(testbed, &ballot)
             }
@@ -267,6 +281,10 @@ impl<'a> Engine<'a> {
                 let nodes = resolver.nodes(testbed, nodes)?;
                 let time_to_send = self.strategy.time_to_send(testbed);
                 aiming::aim(testbed, *operations, &nodes, time_to_send)
+            }
+            Control::Lag(nodes) => {
+                let nodes = resolver.nodes(testbed, nodes)?;
+                self.lagging.lag(testbed, &nodes)
             }
         }
     }
@@ -334,24 +352,29 @@ impl Engine<'_> {
     }
 
     /// Returns the record of the current round, which ends now.
-    pub(crate) fn round_record(&self) -> RoundRecord {
+    pub(crate) fn round_record(&mut self) -> RoundRecord {
         RoundRecord {
             start_ns: self.testbed.faults.round_start_ns(),
             end_ns: self.now_ns(),
             faults: self.testbed.faults.round_ids().to_vec(),
             is_incomplete: self.log.is_round_incomplete(),
             elections: self.steering.round_results().to_vec(),
+            lag: self.lagging.end_round(self.testbed.cluster()),
             steps: self.log.round_events().to_vec(),
             generated: Vec::new(),
         }
     }
 
     /// Clears the names of `let`, heals all faults and waits until every node serves, so that a
-    /// later election cannot hide a node that fails to rejoin. `outage` is the period without
-    /// service that ended the episode, if any. If it also ends the run, no recovery is awaited.
+    /// later election cannot hide a node that fails to rejoin. Then reads back what the episode has
+    /// written. `outage` is the period without service that ended the episode, if any. If it also
+    /// ends the run, no recovery is awaited.
     pub(crate) fn finish_episode(&mut self, outage: Option<&Outage>) -> StepResult {
         let testbed = &mut self.testbed;
         self.resolver.clear_names();
+        testbed
+            .cluster_mut()
+            .note_activity(&"the end of an episode");
         testbed.set_workload(Workload::Resume);
 
         let is_abandoned = match outage {
@@ -364,7 +387,8 @@ impl Engine<'_> {
         }
         healed?;
 
-        self.recovery.wait(testbed)
+        self.recovery.wait(testbed)?;
+        aiming::read_back(testbed)
     }
 
     /// Returns the findings of the waits for a recovery since the last call.

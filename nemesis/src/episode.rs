@@ -13,11 +13,13 @@
 
 mod check;
 mod choice;
+mod deal;
 mod forecast;
 mod leaderless;
 mod opening;
 mod pace;
 mod packer;
+mod pairs;
 mod player;
 mod pool;
 mod record;
@@ -26,10 +28,12 @@ mod round;
 mod subject;
 mod theme;
 mod theme_check;
+mod work;
 mod writer;
 
 pub use self::{
     check::{PossibleFaults, possible_faults},
+    deal::deal,
     forecast::Forecast,
     packer::{Budget, Packed, estimate, extension_factor, pack},
     player::{EpisodeListener, Passes, play},

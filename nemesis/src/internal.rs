@@ -17,13 +17,13 @@ pub use crate::{
     doctor::{choose_network, seccomp::choose_disks, unprivileged::examine_unprivileged},
     engine::{
         AimedProgress, Answers, Break, Cluster, Demand, ElectionResult, Engine, EngineSettings,
-        FaultRequest, FaultStatus, Halt, Limits, ListedSteps, NumberedStep, Outage, Outcome,
+        FaultRequest, FaultStatus, Halt, Lag, Limits, ListedSteps, NumberedStep, Outage, Outcome,
         Policy, RoundRecord, StepSource, Successes,
     },
     episode::{
         Budget, Episode, EpisodeListener, EpisodeRecord, Forecast, Packed, Passes, PossibleFaults,
-        Round, Subject, Theme, Traffic, estimate, extension_factor, pack, play, possible_faults,
-        seeds_of_cycle,
+        Round, Subject, Theme, Traffic, deal, estimate, extension_factor, pack, play,
+        possible_faults, seeds_of_cycle,
     },
     event_kind::EventKind,
     fault::{

@@ -2,6 +2,7 @@
 
 use super::RESULTS;
 use crate::campaign::Shard;
+use crate::config::jobs::Jobs;
 use crate::config::limit::Limit;
 use crate::config::span::Span;
 use clap::Args;
@@ -14,9 +15,9 @@ pub(crate) struct CampaignOptions {
     /// Actions, GitLab, Kubernetes, Slurm), else 1/1]
     #[arg(long, value_name = "N/M")]
     pub(crate) shard: Option<Shard>,
-    /// Number of concurrent runs [default: adapts to the machine's load]
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=1000))]
-    pub(crate) jobs: Option<u16>,
+    /// Number of concurrent runs, or `auto` [default: auto, which adapts to the machine's load]
+    #[arg(long, value_name = "N")]
+    pub(crate) jobs: Option<Jobs>,
     /// Start no more runs after this time [default: no limit]
     #[arg(long, value_name = "DURATION")]
     pub(crate) budget: Option<Span>,

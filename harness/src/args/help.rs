@@ -26,17 +26,17 @@ const GROUPS: [(&str, &str); 7] = [
     ),
     (
         "Run",
-        "seed limit stop-on-violation pause-on-violation results keep-data verbose yes dry-run \
-         operations",
+        "seed jobs limit stop-on-violation pause-on-violation results keep-data verbose yes \
+         dry-run operations",
     ),
     (
         "Many runs",
-        "runs budget jobs stop-at-first shard baseline regressions",
+        "runs budget stop-at-first shard baseline regressions",
     ),
 ];
 
 /// The flags that most people need. `-h` shows only these.
-const COMMON: &str = "target option nodes workload level nemesis time seed runs budget";
+const COMMON: &str = "target option nodes workload level nemesis time seed jobs runs budget";
 
 pub(super) const EXAMPLE: &str = "\
 Example:

@@ -1,6 +1,7 @@
 //! Executes one run as a child process that exits when this process does.
 
 use super::pool::RunPool;
+use super::shard::Shard;
 use crate::config::span::Span;
 use crate::evaluate::open_with_findings;
 use crate::evidence::StoredRun;
@@ -48,6 +49,10 @@ pub(crate) struct ChildOptions {
     pub(crate) known: Option<PathBuf>,
     /// The limit on the whole run.
     pub(crate) limit: Option<Span>,
+    /// The share of the plan's episodes to play, if the child is one of several clusters.
+    pub(crate) cluster: Option<Shard>,
+    pub(crate) keeps_data: bool,
+    pub(crate) is_verbose: bool,
 }
 
 /// Creates `directory` and locks it until the returned file is dropped, so that two commands do not
@@ -135,6 +140,11 @@ fn command(plan: &Path, options: &ChildOptions, directory: &Path) -> Command {
     if let Some(limit) = options.limit {
         command.arg(format!("--limit={limit}"));
     }
+    if let Some(cluster) = options.cluster {
+        command.arg(format!("--cluster={cluster}"));
+    }
+    command.args(options.keeps_data.then_some("--keep-data"));
+    command.args(options.is_verbose.then_some("--verbose"));
 
     // The parent has already checked that the user allows faults on an external cluster.
     command.arg("--allow-faults");

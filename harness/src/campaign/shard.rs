@@ -56,6 +56,17 @@ impl Shard {
         (1..=of).contains(&number).then_some(Shard { number, of })
     }
 
+    /// Returns the part `number` of `count`, counted from 1.
+    pub(crate) fn of(number: u16, count: u16) -> Self {
+        Shard::new(number.into(), count.into()).expect("the number is from 1 to the count")
+    }
+
+    /// Returns the zero-based index of the shard, and the number of shards up to 65,535.
+    pub(crate) fn position(self) -> (usize, u16) {
+        let count = u16::try_from(self.of).unwrap_or(u16::MAX);
+        (self.number as usize - 1, count)
+    }
+
     /// Reads the shard from environment variables. Returns `None` outside a parallel CI job.
     ///
     /// # Errors

@@ -15,6 +15,7 @@ mod rounds;
 mod rule;
 mod service;
 mod shards;
+mod situations;
 mod tally;
 mod timing;
 mod unused_disks;
@@ -41,6 +42,7 @@ use std::collections::BTreeMap;
 pub(super) use crash_points::finding as crash_points;
 pub(super) use data_failover::finding as data_failover;
 pub(super) use shards::finding as shards;
+pub(super) use situations::unreached;
 pub(super) use timing::check_failover as failover;
 pub(super) use unused_disks::{finding as unused_disks, tested_class};
 
@@ -145,7 +147,7 @@ pub(super) fn faults(coverage: &Coverage<'_>) -> Finding {
         outcome,
         short_time: timing::short_time(evidence),
     };
-    let mut finding = Check::Faults.finding(validity, &facts);
+    let mut finding = faults_finding(validity, &facts);
 
     let started = records
         .iter()
@@ -159,8 +161,13 @@ pub(super) fn faults(coverage: &Coverage<'_>) -> Finding {
     };
     let failed = started.filter(|report| is_unconfirmed(report) || !report.healed);
     finding.anomalies = failed.map(fault_anomaly).collect();
+    finding
+}
 
-    for (class, count) in facts.classes {
+/// Returns the `faults` finding for `facts`, without anomalies.
+pub(super) fn faults_finding(validity: Validity, facts: &FaultCoverage) -> Finding {
+    let mut finding = Check::Faults.finding(validity, facts);
+    for (class, count) in &facts.classes {
         let counts = json!({ "planned": count.planned, "proven": count.confirmed });
         finding.statistics.insert(class.to_string(), counts);
     }

@@ -1,6 +1,6 @@
-//! Determines the fault classes and the workloads that a run did not exercise.
+//! Determines the fault classes, the situations and the workloads that a run did not exercise.
 
-use super::coverage::tested_class;
+use super::coverage::{tested_class, unreached};
 use crate::evidence::Evidence;
 use crate::verdict::NotExercised;
 use ordeal_nemesis::internal::FaultKind;
@@ -54,6 +54,7 @@ impl<'a> Exercised<'a> {
         let workloads = workloads.filter(|name| !self.served.contains(name.as_str()));
         NotExercised {
             fault_classes: classes.filter(|class| !confirmed.contains(class)).collect(),
+            situations: unreached(self.evidence),
             workloads: workloads.map(ToString::to_string).collect(),
         }
     }

@@ -61,6 +61,7 @@ pub(super) fn applied_excuses(rulings: &[Ruling<'_>]) -> Vec<AppliedExcuse> {
         let index = all.iter().position(is_same).unwrap_or(all.len());
         if index == all.len() {
             all.push(AppliedExcuse {
+                cluster: None,
                 excuse: excuse.name.to_owned(),
                 effect: excuse.effect,
                 failure: symptom.kind(),

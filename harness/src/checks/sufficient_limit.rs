@@ -18,7 +18,7 @@ pub(super) fn estimate(evidence: &Evidence) -> Option<Span> {
     let played = Duration::from_nanos(record.phases.healed.0).saturating_sub(start);
     let time = plan.phases.time.0;
     let planned = if plan.faults.pacing() == Pacing::Rounds && !plan.faults.fills_time() {
-        time.min(plan.episode_time().mul_f64(EPISODE_MARGIN))
+        time.min(plan.episode_time(&record.episodes).mul_f64(EPISODE_MARGIN))
     } else {
         time
     };

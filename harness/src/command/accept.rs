@@ -6,7 +6,7 @@
 use crate::args::AcceptArgs;
 use crate::campaign::StoredCampaign;
 use crate::evaluate::{identify_findings, new_occurrences, open_with_findings};
-use crate::evidence::Evidence;
+use crate::evidence::{Evidence, resolve_run};
 use crate::failure::Failure;
 use crate::finding::anomaly_kind::AnomalyKind;
 use crate::finding::known::{Date, KNOWN_FILE, KnownEntry, KnownFile, Observed, propose};
@@ -14,7 +14,7 @@ use crate::finding::signature::Signature;
 use crate::output::console::{exit_after_printing, print};
 use crate::output::printable;
 use crate::output::shell::shell_quote;
-use crate::store::confined;
+use crate::store::{clusters, confined};
 use crate::verdict::{Exit, Verdict};
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -91,7 +91,8 @@ pub(crate) fn accept(args: &AcceptArgs) -> Result<Exit, Failure> {
     Ok(exit_after_printing(print(&text), Exit::Valid))
 }
 
-/// Opens the runs that `args` name, and those that its campaigns kept, if they have findings.
+/// Opens the runs that `args` name, with their other clusters and the runs that their campaigns
+/// kept, if they have findings.
 fn failed_runs(args: &AcceptArgs) -> Result<Vec<FailedRun>, Failure> {
     let mut runs = Vec::new();
     let mut opened_paths = BTreeSet::new();
@@ -99,7 +100,9 @@ fn failed_runs(args: &AcceptArgs) -> Result<Vec<FailedRun>, Failure> {
         let paths = if StoredCampaign::is_at(named) {
             StoredCampaign::read(named)?.runs_with_findings()
         } else {
-            vec![named.clone()]
+            let others = resolve_run(named).map(|run| clusters::finished_below(&run));
+            let others = others.into_iter().flatten().map(|(_, path)| path);
+            [named.clone()].into_iter().chain(others).collect()
         };
         for path in paths {
             let (opened, verdict) = open_with_findings(&path)?;

@@ -14,7 +14,8 @@ use crate::failure::Failure;
 use crate::output::console::print_error_line;
 use crate::output::printable;
 use crate::store::{
-    PROCESSES_FILE, ProcessIdentity, RunProcesses, abandoned, confined, lock_directory, node_data,
+    PROCESSES_FILE, ProcessIdentity, RunProcesses, abandoned, clusters, confined, lock_directory,
+    node_data,
 };
 use crate::target::image::Cache;
 use crate::verdict::Exit;
@@ -51,7 +52,9 @@ pub(crate) fn clean(args: &CleanArgs) -> Exit {
         is_dry: args.dry_run,
         ..Remover::default()
     };
-    for directory in &directories {
+    let of_clusters = directories.iter().filter(|it| !it.is_symlink());
+    let of_clusters = Vec::from_iter(of_clusters.flat_map(|it| clusters::unmoved_runs(it)));
+    for directory in directories.iter().chain(&of_clusters) {
         match orphaned_resources(directory) {
             Ok(orphans) => {
                 for orphan in &orphans {

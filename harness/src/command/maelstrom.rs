@@ -6,6 +6,7 @@
 use super::{campaign, run};
 use crate::args::{Cli, Command, MaelstromCommand};
 use crate::campaign::Shard;
+use crate::config::jobs::Jobs;
 use crate::failure::Failure;
 use crate::maelstrom::run_node;
 use crate::output::console::print_error_line;
@@ -53,7 +54,7 @@ pub(super) fn maelstrom(command: &MaelstromCommand, targets: &Targets) -> ExitCo
     run_args.runs = Some(args.jepsen.test_count);
     let options = &mut run_args.campaign;
     options.shard = Some(Shard::ALL);
-    options.jobs = Some(1);
+    options.jobs = Some(Jobs::Fixed(1));
     options.stop_at_first = true;
     let exit = campaign::many(&run_args, targets);
     exit.unwrap_or_else(Failure::report).code().into()

@@ -1,5 +1,6 @@
 //! `ordeal run`, `scenario` and `session`: builds a plan, runs it, and reports the verdict.
 
+mod clusters;
 mod deadline;
 mod dry_run;
 mod requested_plan;
@@ -13,20 +14,23 @@ use super::known;
 use super::run_report::{publish, rerun};
 use super::set_up::{RunOptions, set_up};
 use crate::args::{RunArgs, ScenarioArgs, SessionArgs};
+use crate::campaign::Shard;
 use crate::custom::{self, CustomError};
 use crate::evaluate::check_run;
 use crate::evidence::{Evidence, RECORD_FILE};
 use crate::failure::Failure;
 use crate::output::console::{exit_after_printing, print_document, print_error_line};
 use crate::output::printable;
-use crate::plan::{Plan, PlanError, ResolvedPlan};
+use crate::plan::{FaultGenerator, Plan, PlanError, ResolvedPlan};
 use crate::prompt::Prompt;
 use crate::report::{self, Report};
-use crate::run::{self, Provider, RunError, RunSetting, on_signals};
+use crate::run::{self, Provider, RunError, RunSetting, Update, on_signals};
 use crate::store::StoreError;
+use crate::store::clusters::WHOLE_PLAN;
 use crate::target::Targets;
 use crate::time::clock::RunClock;
 use crate::verdict::{Exit, Verdict};
+use clusters::ClusterRun;
 use deadline::Deadline;
 use dry_run::dry_run;
 use nix::sys::prctl::set_pdeathsig;
@@ -96,10 +100,11 @@ pub(crate) fn scenario(
     targets: &Targets,
     provider: Option<&Arc<dyn Provider>>,
 ) -> Exit {
-    if args.run.runs.is_some() || args.run.campaign.budget.is_some() {
+    let campaign = &args.run.campaign;
+    if args.run.runs.is_some() || campaign.budget.is_some() || campaign.jobs.is_some() {
         print_error_line(
-            "ordeal: `ordeal scenario` does not support --runs or --budget; pass the scenario \
-             file to `ordeal run`",
+            "ordeal: `ordeal scenario` does not support --runs, --budget or --jobs; pass the \
+             scenario file to `ordeal run` with --runs",
         );
         return Exit::Usage;
     }
@@ -195,18 +200,34 @@ impl<'a> RunCommand<'a> {
             system.source.clone_from(&args.target_file);
         }
         let known = known::applicable(&plan, args.campaign.known.as_deref())?;
+        let cluster_count = match args.campaign.jobs {
+            Some(jobs) => clusters::count(jobs, &plan, self.targets)?,
+            None => 1,
+        };
         if args.dry_run {
             return self.print_dry_run(&plan, is_generated, origin);
         }
 
         let interaction = session::interaction(args, &plan, prompt)?;
         let is_approved = self.obtain_permission(&plan, origin)?;
+        if cluster_count > 1 {
+            let run = ClusterRun {
+                args,
+                plan: &plan,
+                count: cluster_count,
+                is_generated,
+                is_approved,
+                clock: self.clock,
+            };
+            return run.execute();
+        }
 
         let options = RunOptions {
             is_generated,
             results: &args.results,
             clock: self.clock,
             limit: args.campaign.limit,
+            cluster: args.cluster,
         };
         let restore_terminal = || {
             if let Some(interaction) = &interaction {
@@ -216,7 +237,7 @@ impl<'a> RunCommand<'a> {
         // For a local cluster, `set_up` returns in a new process inside the sandbox. The original
         // process waits inside `set_up`, so a run with a prompt keeps Ctrl-Z blocked there.
         let suspension = interaction.is_some().then(BlockedSuspension::new);
-        let (resolved, mut setting) =
+        let (mut resolved, mut setting) =
             set_up(plan, options, self.targets, self.provider, restore_terminal)?;
         drop(suspension);
 
@@ -234,7 +255,10 @@ impl<'a> RunCommand<'a> {
         setting.is_verbose = args.verbose;
         setting.known = known;
         setting.interaction = interaction;
-        print_error_line(header(&resolved, &setting));
+        match args.cluster {
+            Some(cluster) => take_share(cluster, &mut resolved, &setting)?,
+            None => print_error_line(header(&resolved, &setting)),
+        }
         self.run_and_conclude(resolved, &setting)
     }
 
@@ -287,8 +311,16 @@ impl<'a> RunCommand<'a> {
         };
         let runtime = runtime.map_err(runtime_failure)?;
 
-        let mut evidence = runtime.block_on(run_plan(resolved, setting, keep_data))?;
-        let (verdict, stored) = store_and_check(&mut evidence, setting)?;
+        let run_and_check = || {
+            let mut evidence = runtime.block_on(run_plan(resolved, setting, keep_data))?;
+            let (verdict, stored) = store_and_check(&mut evidence, setting)?;
+            Ok::<_, Failure>((evidence, verdict, stored))
+        };
+        // At a prompt, the run waits for the user, which needs no notice.
+        let (evidence, verdict, stored) = match setting.interaction {
+            None => setting.progress.with_signs_of_life(run_and_check)?,
+            Some(_) => run_and_check()?,
+        };
         drop(deadline);
 
         note_unexpected_exit(expected_exit, &verdict);
@@ -298,6 +330,18 @@ impl<'a> RunCommand<'a> {
 
 /// Returns the lines that a run prints before it starts.
 fn header(plan: &ResolvedPlan, setting: &RunSetting) -> String {
+    let name = setting.directory.name();
+    let results = printable::path(setting.directory.path());
+    let description = describe(plan, setting);
+    format!(
+        "ordeal {name}
+{description}  results   {results}
+"
+    )
+}
+
+/// Returns the lines of the header that do not depend on the run directory.
+fn describe(plan: &ResolvedPlan, setting: &RunSetting) -> String {
     let known = (!setting.known.is_empty()).then(|| {
         let kinds = BTreeSet::from_iter(setting.known.iter().map(|entry| entry.kind.to_string()));
         Vec::from_iter(kinds).join(", ")
@@ -306,16 +350,36 @@ fn header(plan: &ResolvedPlan, setting: &RunSetting) -> String {
         ("build", Some(setting.build.to_string())),
         ("known", known),
         ("limit", setting.limit.map(|limit| limit.total.to_string())),
-        ("results", Some(printable::path(setting.directory.path()))),
     ];
 
-    let mut header = format!("ordeal {}\n{plan}", setting.directory.name());
+    let mut description = plan.to_string();
     for (label, text) in lines {
         if let Some(text) = text {
-            let _ = writeln!(header, "  {label:<9} {}", printable::line(&text));
+            let _ = writeln!(description, "  {label:<9} {}", printable::line(&text));
         }
     }
-    header
+    description
+}
+
+/// Reduces the `resolved` plan to the episodes of one of several clusters, and reports that.
+fn take_share(
+    cluster: Shard,
+    resolved: &mut ResolvedPlan,
+    setting: &RunSetting,
+) -> Result<(), Failure> {
+    let header = describe(resolved, setting);
+    let directory = &setting.directory;
+    directory.write(WHOLE_PLAN, resolved.to_toml().as_bytes())?;
+
+    let (index, count) = cluster.position();
+    let generator = FaultGenerator::new(&mut resolved.plan, &*setting.parts.target);
+    let episodes = generator.keep_share(index, count)?;
+    directory.write("plan.toml", resolved.to_toml().as_bytes())?;
+
+    setting
+        .progress
+        .relay(&Update::Started { header, episodes });
+    Ok(())
 }
 
 /// Publishes the verdict, and returns the exit status. `stored` is the result of writing the run's
@@ -456,6 +520,7 @@ fn store_and_check(
     };
     let mut stored = store(evidence);
 
+    setting.progress.set_activity("the checks of the history");
     print_error_line(format_args!(
         "checking {}…",
         counted(evidence.history.len(), "event")

@@ -11,6 +11,7 @@ use crate::output::console::print_error_line;
 use crate::output::shell::shell_quote;
 use crate::plan::{Plan, Variants};
 use crate::report::{self, HistoryView, NodeExit, NodeView, Report, RunView};
+use crate::store::clusters::WHOLE_PLAN;
 use crate::store::{HistoryError, NodeLogs, RunDirectory, StoreError};
 use crate::verdict::Verdict;
 use ordeal_checker::finding::Validity;
@@ -102,10 +103,17 @@ pub(super) fn with_report<T>(
         program => program,
     });
     // The command that reproduces the run uses the stored plan, which includes the fault schedule.
-    let plan_path = shell_quote(&format!("{path}/plan.toml"));
+    // One of several clusters suffices to reproduce a finding, but not to repeat a pass.
+    let clusters = record
+        .rerun
+        .clusters
+        .filter(|_| verdict.findings.is_empty());
+    let plan_file = clusters.map_or("plan.toml", |_| WHOLE_PLAN);
+    let plan_path = shell_quote(&format!("{path}/{plan_file}"));
     let flags = record.rerun.flags.iter();
     let flags: String = flags
         .map(|flag| format!(" {}", shell_quote(flag)))
+        .chain(clusters.map(|count| format!(" --jobs {count}")))
         .collect();
 
     let until = report::last_instant(&faults, &evidence.cluster);
@@ -181,6 +189,7 @@ pub(super) fn rerun(args: &RunArgs, plan: &Plan) -> Rerun {
     Rerun {
         program: std::env::args().next().unwrap_or_default(),
         flags,
+        clusters: None,
     }
 }
 

@@ -7,6 +7,7 @@
 
 use super::doctor::row_text;
 use super::{build, private_directories};
+use crate::campaign::Shard;
 use crate::config::limit::Limit;
 use crate::config::span::Span;
 use crate::evidence::Rerun;
@@ -17,9 +18,11 @@ use crate::plan::{
 };
 use crate::run::{
     DeclarationError, DiskKind, ExternalSite, FirstViolation, Interrupt, Isolation, LocalSite,
-    ProvidedSite, Provider, RunSetting, Site,
+    Progress, ProvidedSite, Provider, RunSetting, Site,
 };
-use crate::store::{PROCESSES_FILE, ProcessIdentity, RunDirectory, RunProcesses, StoreError};
+use crate::store::{
+    PROCESSES_FILE, ProcessIdentity, RunDirectory, RunProcesses, StoreError, clusters, confined,
+};
 use crate::target::Targets;
 use crate::time::clock::RunClock;
 use ordeal_nemesis::FaultClass;
@@ -42,6 +45,8 @@ pub(super) struct RunOptions<'a> {
     pub(super) clock: RunClock,
     /// The time that the whole command may take.
     pub(super) limit: Option<Span>,
+    /// The share of the episodes to play, if the run is one of several clusters.
+    pub(super) cluster: Option<Shard>,
 }
 
 /// Selects the site and its fault backends, and creates the run directory. Starts no node. If the
@@ -103,6 +108,10 @@ pub(super) fn set_up(
     let resolved = ResolvedPlan { plan, backends };
     directory.write("plan.toml", resolved.to_toml().as_bytes())?;
 
+    let relay = options.cluster.map(|_| {
+        let path = options.results.join(clusters::PROGRESS);
+        confined::create(&path).map_err(Failure::writing(&path))
+    });
     let setting = RunSetting {
         parts,
         declaration_error: DeclarationError::default(),
@@ -112,6 +121,7 @@ pub(super) fn set_up(
         site,
         interrupt: Interrupt::default(),
         violation: FirstViolation::default(),
+        progress: Arc::new(Progress::new(options.clock, relay.transpose()?)),
         build,
         known: Vec::new(),
         limit: options
@@ -131,13 +141,7 @@ fn create_directory(
     plan: &mut Plan,
     processes: Option<Result<RunProcesses, StoreError>>,
 ) -> Result<RunDirectory, Failure> {
-    let name = format!(
-        "{}-{}-{}",
-        plan.cluster.target,
-        plan.workload_name(),
-        plan.seed
-    );
-    let directory = RunDirectory::create(results, &name)?;
+    let directory = RunDirectory::create(results, &plan.run_name())?;
 
     if let Some(processes) = processes.transpose()? {
         // With this record, `ordeal clean` can find the run's processes if it is killed.

@@ -275,6 +275,9 @@ pub(crate) struct Rerun {
     pub(crate) program: String,
     /// The flags that a plan does not record.
     pub(crate) flags: Vec<String>,
+    /// The number of clusters, if this one has decided the verdict of several.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) clusters: Option<u16>,
 }
 
 impl RunRecord {

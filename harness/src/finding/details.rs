@@ -20,6 +20,7 @@ enum Variant {
     Permitted,
     NoOrder,
     Skipped,
+    NotHealed,
 }
 
 /// Any facts that have a `time`.
@@ -49,6 +50,11 @@ pub(crate) fn is_permitted(finding: &Finding) -> bool {
 /// Returns true if the check of `finding` did not take place.
 pub(crate) fn is_skipped(finding: &Finding) -> bool {
     finding.details.get() == Some(Variant::Skipped)
+}
+
+/// Returns true if `finding` reports a fault that could not be healed.
+pub(crate) fn is_unhealed(finding: &Finding) -> bool {
+    finding.details.get() == Some(Variant::NotHealed)
 }
 
 /// Returns the stored name of the outcome of `finding`, such as `nothing_read`.

@@ -15,6 +15,7 @@ mod groups;
 mod outcomes;
 mod progress;
 mod promises;
+mod situations;
 mod trace;
 
 pub(crate) use assertions::{
@@ -43,6 +44,7 @@ pub(crate) use progress::{
     ReplicationLag, Stall, StalledGroup, StalledGroups, Stalls,
 };
 pub(crate) use promises::{DiskUse, Hint, RuleDependence, Suggestion, UnusedDisks, WeakerPromise};
+pub(crate) use situations::Unreached;
 pub(crate) use trace::{
     InvariantClass, ReachedSituations, TraceGap, TraceOutcome, TraceSummary, TraceViolation,
 };

@@ -12,6 +12,7 @@ mod episodes;
 mod excuses;
 mod progress;
 mod promises;
+mod situations;
 #[cfg(test)]
 mod tests;
 mod trace;

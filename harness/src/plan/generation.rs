@@ -20,6 +20,7 @@ use super::injection::ExcludedFaults;
 use crate::target::Target;
 use ordeal_nemesis::FaultClass;
 use ordeal_nemesis::backend::AdminCommandKind;
+use ordeal_nemesis::internal::Episode;
 use ordeal_nemesis::planner::Nemesis;
 use schedule::ScheduleGenerator;
 
@@ -99,6 +100,45 @@ impl<'a> FaultGenerator<'a> {
         let themes = packer.select_themes(&keys.themes)?;
         self.plan.faults = Faults::Episodes(packer.episodes(&themes, keys)?);
         Ok(())
+    }
+
+    /// Returns the number of clusters, up to `wanted`, that the plan's episodes can keep busy.
+    pub(crate) fn count_shares(&self, wanted: u16) -> u16 {
+        let shares = EpisodePacker::new(self.plan, self.target).deal(wanted);
+        u16::try_from(shares.len()).expect("there are at most `wanted`")
+    }
+
+    /// Keeps only the episodes of the cluster with the zero-based `index` among `count`. Returns
+    /// the number of episodes of all clusters, in which each part of a divided one counts.
+    ///
+    /// # Errors
+    /// If the plan has no episodes.
+    pub(crate) fn keep_share(self, index: usize, count: u16) -> Result<usize, PlanError> {
+        let mut shares = EpisodePacker::new(self.plan, self.target).deal(count);
+        if shares.is_empty() {
+            let why = "no theme applies on this machine; remove --jobs";
+            return Err(PlanError::Invalid(why.to_owned()));
+        }
+        let episodes_of_all = (0..usize::from(count)).map(|it| shares[it % shares.len()].len());
+        let episodes_of_all = episodes_of_all.sum();
+        // If this machine lacks some faults, it may have fewer shares than were counted.
+        let list = shares.swap_remove(index % shares.len());
+
+        // The first cluster has the first episode, which `--crash-first-start` adds.
+        self.plan.phases.crash_first_start &= index == 0;
+        let keys = self.plan.faults.episode_keys();
+        let deposes_leader = |episode: &Episode| episode.required && episode.awaits_new_leader();
+        let must_fail_over = keys
+            .must_fail_over
+            .filter(|_| list.iter().any(deposes_leader));
+        let own = Episodes {
+            must_fail_over,
+            list,
+            ..keys
+        };
+        let own = own.checked(&self.plan.cluster.model(), self.plan.injection.unsurvivable)?;
+        self.plan.faults = Faults::Episodes(own);
+        Ok(episodes_of_all)
     }
 
     /// Gives the plan new episodes or a new schedule, as its nemesis requires.

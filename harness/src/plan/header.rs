@@ -213,12 +213,8 @@ impl Header<'_> {
             return format!("the steps (time limit {time})");
         }
 
-        // The length of episodes depends on the system, so the header shows a range from half to
-        // one and a half times the estimate. The minimum of 2 s keeps that range above zero.
-        let seconds = self.plan.episode_time().as_secs().max(2);
-        let shortest = seconds / 2;
-        let longest = seconds * 3 / 2;
-        format!("about {shortest} to {longest} s of faults (at most {time})")
+        // The first estimate follows the first episode, which measures the system's pace.
+        format!("faults at the system's pace (at most {time})")
     }
 
     fn describe_network(&self) -> String {

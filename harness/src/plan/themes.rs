@@ -16,14 +16,15 @@ pub(crate) const THEMES: &[(&str, &str)] = embedded![
     "stale-replicas",
     "blackout",
     "interrupted-moves",
+    "busy-leader",
+    "lagging-node",
     "random-faults",
     "bare-majority",
-    "lagging-node",
     "interrupted-writes",
     "contested-election",
+    "growing-delay",
     "late-messages",
     "returning-leader",
-    "growing-delay",
     "skewed-clocks",
     "own-operations",
     "changing-members",
@@ -36,6 +37,10 @@ pub(crate) const THEMES: &[(&str, &str)] = embedded![
     "terms",
     "damaged-log",
 ];
+
+/// The themes that run only by their name, because `busy-leader` and `lagging-node` cover them.
+pub(crate) const OPTIONAL_THEMES: [&str; 3] =
+    ["late-messages", "returning-leader", "skewed-clocks"];
 
 /// Returns the built-in themes, in the order of [`THEMES`].
 pub(crate) fn built_in_themes() -> Vec<Theme> {

@@ -10,6 +10,7 @@ use crate::finding::anomaly_kind::AnomalyKind;
 use crate::finding::axis::Axis;
 use crate::finding::check::Check;
 use crate::finding::details;
+use crate::finding::facts::Unreached;
 use crate::finding::facts::{CommandCoverage, ShareUnit};
 use crate::verdict::{AxisVerdict, Exit, NotExercised, Verdict};
 use ordeal_checker::finding::{Anomaly, Finding};
@@ -262,12 +263,30 @@ pub(super) fn not_exercised(
     };
     let workloads = &missing.workloads;
     let workloads = (!workloads.is_empty()).then(|| format!("workloads: {}", workloads.join(", ")));
-    let untested = excluded.into_iter().chain(faults).chain(workloads);
+    let untested = excluded.into_iter().chain(faults);
+    let untested = untested
+        .chain(unreached_situations(missing))
+        .chain(workloads);
     let untested = untested.reduce(|all, part| format!("{all}; {part}"));
     let notes = [("tested", tested), ("not tested", untested)].into_iter();
     notes
         .filter_map(|(label, text)| Some((label, text?)))
         .collect()
+}
+
+/// Lists the situations that a run did not reach, except for those that another gap implies.
+fn unreached_situations(missing: &NotExercised) -> Option<String> {
+    let lacks_snapshot = |other: &Unreached| matches!(other, Unreached::Snapshot { .. });
+    let is_implied = |situation: &Unreached| match situation {
+        Unreached::DiskError => missing.fault_classes.contains(&FaultKind::Disk),
+        Unreached::BrokenConnection => missing.fault_classes.contains(&FaultKind::Packet),
+        Unreached::CrashAtSnapshot => missing.situations.iter().any(lacks_snapshot),
+        Unreached::ReturnAsLeader | Unreached::Snapshot { .. } => false,
+    };
+    let listed = missing.situations.iter().filter(|it| !is_implied(it));
+    listed
+        .map(ToString::to_string)
+        .reduce(|all, next| format!("{all}, {next}"))
 }
 
 #[cfg(test)]

@@ -131,6 +131,7 @@ impl Summary {
         let untested = verdict.not_exercised.iter();
         let untested = untested.flat_map(|missing| not_exercised(missing, &verdict.guarantees));
         notes.extend(untested.map(|note| Note::from(note).about(Topic::Coverage)));
+        notes.extend(snapshot_advice(verdict));
         notes.extend(verdict.coverage.findings.iter().find_map(crash_points_note));
         notes.extend(unchecked_note(Axis::Consistency, consistency));
         notes.extend(unchecked_note(Axis::Durability, durability));
@@ -291,6 +292,7 @@ fn notes(verdict: &Verdict) -> Vec<Note> {
         ("exec", own_commands.map(|commands| commands.to_string())),
         ("defects", (!verdict.defects.is_empty()).then_some(defects)),
         ("episode", verdict.episode.as_ref().map(episode)),
+        ("clusters", clusters(verdict)),
     ];
     let early_stop = present(("early stop", verdict.interrupted.clone()));
     let early_stop = early_stop.map(|note| note.about(Topic::Coverage));
@@ -313,6 +315,35 @@ fn notes(verdict: &Verdict) -> Vec<Note> {
     notes.extend(early_stop);
     notes.extend(qualifications.into_iter().filter_map(present));
     notes
+}
+
+/// Names the cluster that the details of a verdict describe, and the others that have findings.
+fn clusters(verdict: &Verdict) -> Option<String> {
+    let shown = verdict.clusters.iter().find(|cluster| cluster.is_shown)?;
+    let mut text = format!(
+        "{} shared the episodes; the timeline and the logs are those of cluster {}",
+        verdict.clusters.len(),
+        shown.number
+    );
+
+    let is_undecided = verdict.status() == Exit::Undecided;
+    for cluster in verdict.clusters.iter().filter(|it| !it.is_shown) {
+        let directory = crate::store::clusters::relative(cluster.number);
+        if cluster.has_findings {
+            text += &format!("; {directory} has findings too");
+        } else if is_undecided && cluster.exit == Exit::Undecided.code() {
+            text += &format!("; {directory} is undecided");
+        }
+    }
+    Some(text)
+}
+
+/// Returns the change that would let a run test snapshots. A violation is more urgent than that.
+fn snapshot_advice(verdict: &Verdict) -> Option<Note> {
+    let situations = &verdict.not_exercised.as_ref()?.situations;
+    let advice = situations.iter().find_map(|situation| situation.advice())?;
+    let has_failed = verdict.status().validity() == Validity::Invalid;
+    (!has_failed).then(|| Note::from(("snapshots", advice)).about(Topic::Advice))
 }
 
 /// Returns a note with `label`, if there is a `text`.

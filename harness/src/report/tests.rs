@@ -28,6 +28,7 @@ fn mixed() -> Sample {
     counts.duplicated = Some(2);
     verdict.workload = "mixed".into();
     verdict.not_exercised = Some(NotExercised {
+        situations: Vec::new(),
         fault_classes: vec![FaultKind::Memory, FaultKind::Clock],
         workloads: vec!["lock".into()],
     });
@@ -70,6 +71,7 @@ fn stuck() -> Sample {
     )];
     sample.verdict.progress = AxisVerdict::of(vec![recovery]);
     sample.verdict.not_exercised = Some(NotExercised {
+        situations: Vec::new(),
         fault_classes: FaultKind::ALL[3..].to_vec(),
         workloads: Vec::new(),
     });

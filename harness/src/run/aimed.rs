@@ -41,6 +41,8 @@ struct State {
     failed: usize,
     /// The keys that were written in the current round, which is one repetition of a theme's steps.
     written: BTreeSet<Key>,
+    /// The keys that were written since the last read-back, which follows each episode.
+    unread: BTreeSet<Key>,
     /// The keys of the last acknowledged writes that changed something, latest first.
     acknowledged: VecDeque<Key>,
 }
@@ -87,6 +89,25 @@ impl AimedOrders {
             Operations::Read => Vec::from_iter(reads.latest(&state.acknowledged).map(Some)),
         };
 
+        let is_brief = matches!(operations, Operations::Flood(_));
+        self.replace_orders(&mut state, &requests, nodes, is_brief);
+    }
+
+    /// Replaces the unsent orders by reads of all that was written since the last call.
+    pub(super) fn place_read_back(&self, nodes: &[Node], reads: &AllowedReads<'_>) {
+        let mut state = self.state.lock();
+        let keys = std::mem::take(&mut state.unread);
+        let requests = Vec::from_iter(reads.of(&keys).map(Some));
+        self.replace_orders(&mut state, &requests, nodes, false);
+    }
+
+    fn replace_orders(
+        &self,
+        state: &mut State,
+        requests: &[Option<Request>],
+        nodes: &[Node],
+        is_brief: bool,
+    ) {
         state.batch += 1;
         state.unsent.clear();
         state.pending = 0;
@@ -95,7 +116,6 @@ impl AimedOrders {
         state.failed = 0;
 
         let batch = state.batch;
-        let is_brief = matches!(operations, Operations::Flood(_));
         for &node in nodes {
             let orders = requests.iter().cloned().map(|read| Order {
                 node,
@@ -167,7 +187,9 @@ impl AimedOrders {
 
     /// Records that `write` begins, whether or not it was aimed.
     pub(super) fn note_write(&self, write: &Request) {
-        self.state.lock().written.extend(write.keys());
+        let mut state = self.state.lock();
+        state.written.extend(write.keys());
+        state.unread.extend(write.keys());
     }
 
     /// Records that `write` has changed the data, whether or not it was aimed.

@@ -11,6 +11,7 @@ use super::error::RunError;
 use super::events::EventStream;
 use super::live_known::LiveKnown;
 use super::setting::RunSetting;
+use super::snapshot_signs::SnapshotSigns;
 use crate::checks::invariants;
 use crate::evidence::RunRecord;
 use crate::finding::anomaly_kind::AnomalyKind;
@@ -25,6 +26,7 @@ use ordeal_checker::finding::{Finding, Validity};
 use ordeal_checker::protocol::Violation;
 use ordeal_nemesis::internal::ActionSpec;
 use ordeal_nemesis::{Damage, DiskFaultKind, Node};
+use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
 use std::time::Duration;
 use tokio::task::{JoinError, JoinHandle, spawn_blocking};
@@ -76,7 +78,8 @@ pub(super) struct Audit {
 }
 
 impl Audit {
-    /// Starts the checks. Each publishes its first new violation, if the plan looks for one.
+    /// Starts the checks. Each publishes its first new violation. The protocol events also go to
+    /// `snapshots`.
     ///
     /// # Errors
     /// If the nodes' files cannot be opened.
@@ -84,17 +87,17 @@ impl Audit {
         setting: &RunSetting,
         plan: &Plan,
         stream: &EventStream,
+        snapshots: &Arc<SnapshotSigns>,
     ) -> Result<Self, RunError> {
         let directory = setting.directory.clone();
-        let alerts = plan.watches_for_violations().then(|| stream.clone());
 
         let mut events = None;
         if setting.site.has_local_nodes() {
-            let reader = EventReader::open(plan, &directory, setting.clock);
+            let reader = EventReader::open(plan, &directory, setting.clock, snapshots.clone());
             let reader =
                 reader.map_err(directory.error_context("read", &directory.file("nodes")))?;
             let known = LiveKnown::new(&setting.known, directory.path());
-            let alerts = alerts.clone();
+            let alerts = Some(stream.clone());
             events = Some(Task::spawn(move |stopped| {
                 check_events(reader, alerts, &known, &stopped)
             }));
@@ -105,7 +108,7 @@ impl Audit {
         // auditor therefore raises no alerts if any violation of an invariant is known.
         let is_invariant = |entry: &KnownEntry| matches!(entry.kind, AnomalyKind::Other(_));
         let may_stop = is_auditable(plan) && !setting.known.iter().any(is_invariant);
-        let alerts = alerts.filter(|_| may_stop);
+        let alerts = may_stop.then(|| stream.clone());
         let auditor = setting.parts.target.auditor(directory.path());
         let auditor =
             auditor.map(|auditor| Task::spawn(move |stopped| audit(auditor, alerts, &stopped)));

@@ -10,6 +10,7 @@ use super::member_watch::MemberWatch;
 use super::mortality::Mortality;
 use super::revival::Revival;
 use super::shards::Shards;
+use super::snapshot_signs::SnapshotSigns;
 use crate::evidence::NodeDeath;
 use crate::plan::Plan;
 use crate::target::parts::Status;
@@ -60,6 +61,8 @@ pub(crate) struct ClusterView {
     /// The shards, if the target has any. `views` then describes only the shard *in focus*, which
     /// is the one on which faults act.
     pub(super) shards: Arc<Shards>,
+    /// What the nodes have shown of their snapshots.
+    pub(super) snapshots: Arc<SnapshotSigns>,
     /// The faults that wait for a status change or a log line.
     pub(super) traps: EventTraps,
     /// The faults that wait for a protocol event.
@@ -289,6 +292,9 @@ impl ClusterView {
     pub(super) fn update(&self, index: usize, polled_at: Instant, mut view: Option<Status>) {
         let replicas = view.as_ref().and_then(|status| status.shards.as_ref());
         self.shards.note_status(node_at(index), replicas);
+        if let Some(installed) = view.as_ref().and_then(|status| status.report.installed) {
+            self.snapshots.note_status(node_at(index), installed);
+        }
 
         // The lock keeps the focus from moving until the status is stored.
         let mut views = self.views.lock();

@@ -5,6 +5,7 @@
 //! prints the status every few seconds.
 
 use super::cluster_view::ClusterView;
+use super::progress::{Progress, Update, episode_line, event_line, status_bar, timestamped};
 use super::recorder::Counters;
 use super::revival::Reason;
 use crate::finding::facts::NodeOutput;
@@ -13,7 +14,7 @@ use crate::output::node_names::NodeNames;
 use crate::output::printable;
 use crate::plan::{Measurement, Plan};
 use crate::time::clock::{RunClock, millis};
-use indicatif::{ProgressBar, ProgressStyle};
+use indicatif::ProgressBar;
 use ordeal_checker::render::counted;
 use ordeal_nemesis::Node;
 use ordeal_nemesis::injector::FaultPhase;
@@ -25,10 +26,13 @@ use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::fmt::{self, Display};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 const REDRAW_INTERVAL: Duration = Duration::from_millis(200);
 const PLAIN_INTERVAL: Duration = Duration::from_secs(5);
+/// The remaining time from which a run suggests several clusters.
+const LONG_RUN: Duration = Duration::from_secs(90);
 /// The phase before the workers start.
 const STARTING: &str = "starting";
 
@@ -36,6 +40,7 @@ const STARTING: &str = "starting";
 pub(super) struct Live {
     /// The clock of the history, so that times in the log match those in the run's files.
     clock: RunClock,
+    progress: Arc<Progress>,
     counters: Arc<Counters>,
     cluster: Arc<ClusterView>,
     bar: ProgressBar,
@@ -44,6 +49,8 @@ pub(super) struct Live {
     pub(super) is_detailed: bool,
     /// Whether the faults get brief lines in any case, because there are no episodes.
     pub(super) lists_faults: bool,
+    /// Whether the run could use several clusters, and has yet to mention that.
+    pub(super) may_suggest_jobs: AtomicBool,
     /// The translation from `n1`, `n2` and so on to the names under which nodes are shown.
     pub(super) names: Mutex<NodeNames>,
     state: Mutex<LiveState>,
@@ -57,6 +64,8 @@ struct LiveState {
     planned: Duration,
     /// The name of the current phase. It is empty while the workers run.
     phase: &'static str,
+    /// The theme of the episode in progress.
+    episode: Option<String>,
     /// Whether the status line has been removed for good.
     ended: bool,
     has_shown_violation: bool,
@@ -65,29 +74,33 @@ struct LiveState {
 }
 
 impl Live {
-    pub(super) fn new(clock: RunClock, counters: Arc<Counters>, cluster: Arc<ClusterView>) -> Self {
-        // The bar is hidden if stderr is not a terminal.
-        let bar = ProgressBar::no_length();
-        let style = ProgressStyle::with_template("{bar:12} {wide_msg}");
-        bar.set_style(style.expect("the template is valid"));
+    pub(super) fn new(
+        clock: RunClock,
+        progress: Arc<Progress>,
+        counters: Arc<Counters>,
+        cluster: Arc<ClusterView>,
+    ) -> Self {
         let now = Instant::now();
         let state = LiveState {
             faults: BTreeMap::new(),
             start: now,
             planned: Duration::ZERO,
             phase: STARTING,
+            episode: None,
             ended: false,
             has_shown_violation: false,
             last: (now, [0; 3]),
         };
         Live {
             clock,
+            progress,
             counters,
             cluster,
-            bar,
+            bar: status_bar(),
             terminal: console::is_terminal(),
             is_detailed: true,
             lists_faults: true,
+            may_suggest_jobs: AtomicBool::new(false),
             names: Mutex::default(),
             state: Mutex::new(state),
         }
@@ -107,6 +120,8 @@ impl Live {
             state.planned = planned;
             state.phase = "";
         }
+        self.progress.set_status_line(self.terminal);
+        self.progress.set_activity("the end of the warm-up");
 
         let interval = if self.terminal {
             REDRAW_INTERVAL
@@ -126,6 +141,7 @@ impl Live {
                     }
                 } else if live.is_detailed {
                     print_error_line(&line);
+                    live.progress.note_line();
                 }
             }
         });
@@ -134,9 +150,27 @@ impl Live {
     /// Sets the phase that the status line shows instead of the active faults.
     pub(super) fn phase(&self, phase: &'static str) {
         self.state.lock().phase = phase;
+        self.progress.set_activity(phase);
         if self.terminal {
             self.bar.set_message(self.line().unwrap_or_default());
         }
+    }
+
+    /// Sets the step or the wait that is shown if the run is silent for long.
+    pub(super) fn set_activity(&self, activity: impl Display) {
+        let mut text = match &self.state.lock().episode {
+            Some(theme) => format!("{activity}, in {theme}"),
+            None => activity.to_string(),
+        };
+        let faults = self.active_faults();
+        if !faults.is_empty() {
+            text += &format!("; active: {}", faults.join(" · "));
+        }
+        self.progress.set_activity(self.names.lock().rename(&text));
+    }
+
+    pub(super) fn begin_episode(&self, theme: &str) {
+        self.state.lock().episode = Some(theme.to_owned());
     }
 
     /// Logs a change in the state of a fault. `fault` is its notation.
@@ -222,19 +256,30 @@ impl Live {
             None => "recovered",
         };
 
-        let mut forecast = String::new();
-        if self.state.lock().planned.is_zero() {
+        let mut state = self.state.lock();
+        state.episode = None;
+        let has_open_end = state.planned.is_zero();
+        drop(state);
+        if has_open_end {
             self.bar.inc(1);
-            if record.halt.is_none() && time_left.as_secs() > 0 {
-                forecast = format!("; about {} s left", time_left.as_secs());
-            }
         }
 
         let rounds = counted(rounds.len(), "round");
-        self.log(
-            "episode",
-            format!("{number} of {count}: {theme}, {rounds}, {faults}: {result}{forecast}"),
-        );
+        let summary = format!("{theme}, {rounds}, {faults}: {result}");
+        let seconds_left = Some(time_left.as_secs())
+            .filter(|seconds| *seconds > 0 && has_open_end && record.halt.is_none());
+        if self.progress.is_relayed() {
+            return self.progress.relay(&Update::Episode {
+                summary,
+                seconds_left,
+            });
+        }
+        self.print(episode_line(number, count, &summary, seconds_left));
+
+        if time_left >= LONG_RUN && self.may_suggest_jobs.swap(false, Relaxed) {
+            let hint = "`--jobs auto` finishes sooner, by sharing the episodes among clusters";
+            self.log("hint", hint);
+        }
     }
 
     /// Logs the exit of a node, which `is_crash` unless a fault may excuse it.
@@ -261,7 +306,7 @@ impl Live {
     /// Shows a line of the output of `node`.
     pub(super) fn print_output(&self, node: Node, line: &str) {
         let name = self.names.lock().of(node);
-        self.print_verbatim(&self.timestamped(event_line(&name, line)));
+        self.print_verbatim(&event_line(&name, line));
     }
 
     /// Logs any other event, such as a warning.
@@ -284,24 +329,27 @@ impl Live {
     pub(super) fn end(&self) {
         self.state.lock().ended = true;
         self.bar.finish_and_clear();
+        self.progress.set_status_line(false);
     }
 
     /// Prints a permanent line.
     fn print(&self, line: impl Display) {
-        let line = self.names.lock().rename(&self.timestamped(line));
+        let line = self.names.lock().rename(&line.to_string());
         self.print_verbatim(&line);
     }
 
     fn print_verbatim(&self, line: &str) {
+        if self.progress.is_relayed() {
+            return self.progress.relay(&Update::Line(line.to_owned()));
+        }
+
+        self.progress.note_line();
+        let line = timestamped(self.clock.elapsed(), line);
         if self.terminal && !self.bar.is_finished() {
-            self.bar.println(printable::log(line));
+            self.bar.println(printable::log(&line));
         } else {
             print_error_line(line);
         }
-    }
-
-    fn timestamped(&self, line: impl Display) -> String {
-        format!("{:6.1} s  {line}", self.clock.elapsed().as_secs_f64())
     }
 
     /// Returns the status line, or `None` after [`Live::end`]. Its rates cover the time since the
@@ -330,7 +378,7 @@ impl Live {
             phase: state.phase,
             faults: state.faults.values().map(String::as_str).collect(),
         };
-        let line = self.timestamped(event_line("status", status));
+        let line = timestamped(self.clock.elapsed(), event_line("status", status));
         Some(self.names.lock().rename(&line))
     }
 }
@@ -369,10 +417,6 @@ impl Display for Status<'_> {
             phase => f.write_str(phase),
         }
     }
-}
-
-fn event_line(label: &str, message: impl Display) -> String {
-    format!("{label:<9}  {message}").trim_end().to_owned()
 }
 
 /// Returns the line for a fault event, or `None` if the event only starts an injection or a heal.

@@ -370,6 +370,7 @@ impl<'a> Runner<'a> {
     async fn end_processes(self) -> Result<(Plan, RunRecord, Audit), RunError> {
         let mut record = self.record;
         self.run.live.end();
+        self.run.setting.progress.set_activity("the nodes to stop");
         let audit = self
             .monitors
             .stop_with(self.run.deployed, &self.run.cluster, &mut record)

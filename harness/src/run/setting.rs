@@ -7,6 +7,7 @@ use super::interaction::Interaction;
 use super::interrupt::Interrupt;
 use super::live::Live;
 use super::load_monitor::CpuMeter;
+use super::progress::Progress;
 use super::watch::FirstViolation;
 use crate::config::limit::Limit;
 use crate::config::span::Span;
@@ -24,6 +25,9 @@ use std::time::Duration;
 /// The largest share of the time before a run's limit that a step of the warm-up takes.
 const WARM_UP_STEP_SHARE: f64 = 0.25;
 
+/// The share of the time after the faults that the workers' last requests may take.
+const LAST_RESPONSES_SHARE: f64 = 0.2;
+
 /// The resources that a run needs in addition to its plan.
 pub(crate) struct RunSetting {
     /// The system under test.
@@ -39,8 +43,10 @@ pub(crate) struct RunSetting {
     pub(crate) site: Box<dyn Site>,
     /// The request to stop early, made by Ctrl-C or another signal.
     pub(crate) interrupt: Interrupt,
-    /// The first definite violation, if the plan watches for one.
+    /// The first definite violation.
     pub(crate) violation: FirstViolation,
+    /// The destination of the live log.
+    pub(crate) progress: Arc<Progress>,
     /// The build under test.
     pub(crate) build: Build,
     /// The findings that the user has accepted, as far as they apply to this run.
@@ -83,6 +89,12 @@ impl RunSetting {
     pub(super) fn time_for_requests(&self) -> Option<Duration> {
         let end = self.limit?.requests_end();
         Some(end.saturating_sub(self.clock.elapsed()))
+    }
+
+    /// Returns the time that the workers have for their last responses, if a limit applies.
+    /// One request that hangs must not use up the time for the recovery and the final reads.
+    pub(super) fn time_for_last_responses(&self) -> Option<Duration> {
+        Some(self.time_for_requests()?.mul_f64(LAST_RESPONSES_SHARE))
     }
 
     /// Returns a function that reports whether the limit leaves no time for another request.

@@ -190,6 +190,7 @@ impl EpisodeListener for StepRunner<'_> {
         }
 
         let favors_reads = episode.traffic == Traffic::Reads;
+        self.context.live.begin_episode(&episode.theme);
         self.context.workload.renew_keys();
         let traffic = &self.context.control.traffic;
         traffic.focus(workloads, favors_reads);
@@ -204,12 +205,16 @@ impl EpisodeListener for StepRunner<'_> {
             episodes,
             ..
         } = self.context;
+        // A limit ends the faults at its time, however many episodes are left.
+        let until_limit = |time: Duration| time.saturating_sub(self.start.elapsed());
+        let until_limit = self.context.time_for_faults.map(until_limit);
+        let time_left = until_limit.map_or(time_left, |time| time.min(time_left));
         live.announce_episode(&record, plan.faults.episodes().len(), time_left);
 
-        // `end` runs before the verdict, so only an outage that no excuse can cover stops the run.
+        // `end` runs before the verdict, so only an outage that no excuse can cover is certain.
         let is_certain = |symptom| !Circumstances::during_run(&[]).has_excuse_for(symptom);
         let is_violation = outage(&record, self.forbids_outages()).is_some_and(is_certain);
-        if is_violation && plan.phases.stop_on_violation {
+        if is_violation {
             // This fails if the run already has a violation, which then stays the reason.
             let _ = violation.set(format!("an outage in {}", record.theme));
         }

@@ -21,7 +21,7 @@ pub(super) struct Traffic {
 
 #[derive(Debug, Default)]
 struct State {
-    /// The workloads to which a mix is limited, or none for all of them.
+    /// The workloads that get most requests of a mix, or none if all get their usual share.
     workloads: Vec<WorkloadName>,
     /// Whether the current episode looks for stale reads.
     favors_reads: bool,
@@ -40,7 +40,7 @@ struct State {
 }
 
 impl Traffic {
-    /// Limits a mixed workload to `workloads`, unless that is empty. With `favors_reads`, the
+    /// Concentrates a mixed workload on `workloads`, unless that is empty. With `favors_reads`, the
     /// workers that only read send at their full rate.
     pub(super) fn focus(&self, workloads: Vec<WorkloadName>, favors_reads: bool) {
         let mut state = self.state.lock();

@@ -60,6 +60,8 @@ pub(crate) struct WorkerContext {
     pub(crate) deadlines: Deadlines,
     /// The time on `clock` after which the run's limit leaves no time to wait for a response.
     pub(crate) requests_end: Option<Duration>,
+    /// Cancelled when the requests in flight must be given up.
+    pub(crate) abandon: CancellationToken,
     /// The increment from the id of a process with an indeterminate operation to the id of its
     /// successor.
     pub(crate) stride: u64,
@@ -318,14 +320,17 @@ impl ClientSession {
             Duration::ZERO
         };
         let wait = self.context.within_limit(deadline + grace);
-        let reply = timeout(wait, client.invoke_request(request)).await;
+        let response = timeout(wait, client.invoke_request(request));
+        let reply = self.context.abandon.run_until_cancelled(response).await;
+        let reply = reply.and_then(Result::ok);
         let completed_at = clock.now();
         // A client may follow a redirect, so another node than `self.node` may have responded.
-        let responder_ip = reply.as_ref().ok().and_then(|_| client.answered_by());
+        let responder_ip = reply.as_ref().and_then(|_| client.answered_by());
         let responder = responder_ip
             .map(|ip| self.context.node_index(ip))
             .transpose()?;
-        let timed_out = |_| Reply::info("TIMEOUT", timeout_message(wait, deadline));
+        let waited = Duration::from_nanos(completed_at.0 - sent.0);
+        let timed_out = || Reply::info("TIMEOUT", timeout_message(waited, deadline));
         let is_read = self.context.kinds.kind(request.f, &request.value) == Kind::Read;
         let reply = reply.unwrap_or_else(timed_out).harmless_if(is_read);
         self.record(
@@ -359,7 +364,7 @@ impl ClientSession {
             flag.store(true, Ordering::Relaxed);
         }
         if reply.outcome.ok().is_some() {
-            self.latency = Some(Duration::from_nanos(completed_at.0 - sent.0));
+            self.latency = Some(waited);
         }
         self.continue_after(&reply, client, deadline);
         Ok(reply.outcome)
@@ -510,6 +515,7 @@ mod tests {
         let recorder = record_history(&directory).unwrap().recorder();
         let recorder = HistoryRecorder::new(recorder, OperationKinds::default());
         let context = WorkerContext {
+            abandon: CancellationToken::new(),
             shards: Arc::default(),
             kinds: OperationKinds::default(),
             driver: Parts::from(Arc::new(Timekeeper) as Arc<dyn Target>).driver,

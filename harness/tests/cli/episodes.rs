@@ -60,7 +60,7 @@ fn assert_finished(results: &Results) {
     let (plan, episodes) = (toml::from_str::<Value>(&plan).unwrap(), episodes(results));
     assert!(episodes.iter().any(|it| it["required"] == true));
     for (planned, played) in plan["episode"].items().iter().zip(episodes) {
-        assert_eq!(played["rounds"], planned["round"].items().len());
+        assert_eq!(played["rounds"], planned["round"].items().len(), "{played}");
         let is_optional = played["required"] == false;
         assert!(played["counted"] != 0 || is_optional, "{played}");
     }
@@ -155,7 +155,15 @@ fn default_run_without_a_failover_is_undecided() {
 
 fn single_node_gets_rounds_that_count() {
     let plan = "nodes = 1\nconcurrency = 3\nreaders = 1";
-    assert_finished(&simulated(Behavior::default(), plan, 0).0);
+    let (results, _) = simulated(Behavior::default(), plan, 0);
+
+    // Rounds that cut off the only node wait in vain, so their episode may exceed its share.
+    let mut required = episodes(&results);
+    required.retain(|it| it["required"] == true);
+    assert!(!required.is_empty());
+    for episode in required {
+        assert!(episode["counted"].as_u64() >= Some(2), "{episode}");
+    }
 }
 
 fn short_run_gives_every_workload_something_to_check() {

@@ -20,6 +20,7 @@ mod campaign;
 mod check;
 mod checked_target;
 mod clean;
+mod clusters;
 mod compose;
 mod crash_points;
 mod disk_space;
@@ -57,6 +58,7 @@ mod phases;
 mod power;
 mod prerequisite;
 mod process;
+mod progress;
 mod promises;
 mod protocol;
 mod released;
@@ -99,6 +101,7 @@ const MODULES: &[&[runner::Test]] = &[
     check::TESTS,
     checked_target::TESTS,
     clean::TESTS,
+    clusters::TESTS,
     compose::TESTS,
     crash_points::TESTS,
     disk_space::TESTS,
@@ -135,6 +138,7 @@ const MODULES: &[&[runner::Test]] = &[
     phases::TESTS,
     power::TESTS,
     process::TESTS,
+    progress::TESTS,
     promises::TESTS,
     protocol::TESTS,
     released::TESTS,

@@ -52,7 +52,8 @@ pub(crate) fn main_if_requested() -> Option<ExitCode> {
     let starts_cluster = ["run", "scenario", "session"]
         .iter()
         .any(|name| args[1] == *name);
-    let is_one_run = starts_cluster && !args.iter().any(|it| it == "--runs" || it == "--budget");
+    let has_children = |arg: &OsString| arg == "--runs" || arg == "--budget" || arg == "--jobs";
+    let is_one_run = starts_cluster && !args.iter().any(has_children);
     // The files of a described target, which its plan embeds, name the defects of its build.
     let plans = args
         .iter()

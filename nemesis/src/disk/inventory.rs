@@ -129,6 +129,19 @@ impl Inventory {
         }
     }
 
+    /// Returns the files of the `earlier` listing that have become longer.
+    pub(crate) fn grown_since(&self, earlier: &Self) -> Vec<PathBuf> {
+        let grown = self.0.iter().filter(|(path, now)| {
+            let before = earlier.0.get(*path);
+            before.is_some_and(|before| now.length > before.length)
+        });
+        grown.map(|(path, _)| path.clone()).collect()
+    }
+
+    pub(crate) fn contains(&self, path: &Path) -> bool {
+        self.0.contains_key(path)
+    }
+
     /// Returns true if a file was created or changed since the `earlier` listing.
     pub fn has_changed_since(&self, earlier: &Self) -> bool {
         self.0.iter().any(|(path, now)| {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::{
     cluster::AimedProgress,
-    outcome::{Break, Outcome},
+    outcome::{Break, Outcome, StepResult},
     testbed::Testbed,
 };
 use crate::{
@@ -62,6 +62,37 @@ pub(super) fn aim(
         return Ok("nothing sent: the workload has no such operation at this point".to_owned());
     }
     outcome_of(progress)
+}
+
+/// Reads everything that the episode has written, through every node that has clients. Damage is
+/// then seen before a later episode overwrites it, and is not blamed on that episode's faults.
+pub(super) fn read_back(testbed: &mut Testbed<'_>) -> StepResult {
+    let nodes = &testbed.limits().nodes_with_clients;
+    testbed.cluster_mut().aim_read_back(nodes);
+    await_responses(testbed)?;
+    Ok(())
+}
+
+/// Waits for the responses to all aimed operations, for as long as one of them succeeds within each
+/// timeout of a request. Cancels the rest.
+pub(super) fn await_responses(testbed: &mut Testbed<'_>) -> StepResult<AimedProgress> {
+    let timeout = testbed.limits().request_timeout;
+    let is_done = |progress: AimedProgress| progress.unsent + progress.pending == 0;
+
+    let mut progress = testbed.cluster().aimed();
+    while !is_done(progress) {
+        let ok_before = progress.ok;
+        testbed
+            .poller
+            .until_deadline(timeout, |cluster| is_done(cluster.aimed()))?;
+        progress = testbed.cluster().aimed();
+        if progress.ok == ok_before {
+            break;
+        }
+    }
+
+    testbed.cluster_mut().aim(Operations::Read, &[]);
+    Ok(progress)
 }
 
 /// Returns the outcome of a step whose operations have made this `progress`.

@@ -5,11 +5,12 @@
 //! link. A *gate* is a fault that closes edges: it holds their messages back until a step releases
 //! them.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{collections::BTreeSet, fmt::Display, time::Duration};
 
 use super::outcome::{Break, Outage, StepEvent, StepResult};
 use crate::{
     deadline::{Deadline, DeadlineClock},
+    disk::inventory::Inventory,
     fault::FaultSpec,
     network::gates::Gates,
     node::{Edge, Node},
@@ -41,6 +42,9 @@ pub trait Cluster: DeadlineClock {
 
     /// Records the progress of a step.
     fn report(&mut self, event: StepEvent);
+
+    /// Records what the engine does or waits for from now on, so that a user can be told.
+    fn note_activity(&mut self, _activity: &dyn Display) {}
 
     /// Records that a fault has just begun or ended. Earlier statuses are no longer fresh.
     fn note_fault_change(&mut self) {}
@@ -94,11 +98,29 @@ pub trait Cluster: DeadlineClock {
         None
     }
 
+    /// Returns the lowest index that is still in the log of `node`, if the target shows it.
+    fn log_start(&self, _node: Node) -> Option<u64> {
+        None
+    }
+
+    /// Returns a number that grows whenever `node` receives a snapshot, if the target shows that.
+    fn snapshots_received(&self, _node: Node) -> Option<u64> {
+        None
+    }
+
+    /// Lists the files of `node`, if it has a simulated disk.
+    fn files(&self, _node: Node) -> Option<Inventory> {
+        None
+    }
+
     /// Aims operations: makes the clients of `nodes` send `operations`, outside the regular
     /// workload. Cancels the operations of the previous call that are still unsent.
     fn aim(&mut self, _operations: Operations, _nodes: &[Node]) {}
 
-    /// Returns the state of the operations of the last call of [`Cluster::aim`].
+    /// Aims reads of everything that was written since the previous call.
+    fn aim_read_back(&mut self, _nodes: &[Node]) {}
+
+    /// Returns the state of the operations that were aimed last.
     fn aimed(&self) -> AimedProgress {
         AimedProgress::default()
     }

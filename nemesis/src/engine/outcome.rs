@@ -76,6 +76,9 @@ pub struct RoundRecord {
     /// because it is then unknown which nodes can win. So are those of a node that already led.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub elections: Vec<ElectionResult>,
+    /// The result of the round's last `lag` step.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lag: Option<Lag>,
     /// The outcomes of the round's controls and missed steps. They explain what happened, and do
     /// not affect the verdict.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -83,6 +86,25 @@ pub struct RoundRecord {
     /// The round's steps, if they were generated during the run. The run's plan stores them.
     #[serde(skip)]
     pub generated: Vec<Step>,
+}
+
+/// The result of a `lag` step, by the end of its round.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Lag {
+    /// The number of acknowledged writes that the step has added.
+    pub writes: usize,
+    /// Whether the other nodes had then discarded entries that the lagging ones lacked, if the
+    /// target shows that.
+    pub needed_snapshot: Option<bool>,
+    /// Whether the lagging nodes have since received a snapshot, if the target shows that.
+    pub received_snapshot: Option<bool>,
+}
+
+impl Lag {
+    /// Returns true if the lag is known to have led to a snapshot.
+    pub fn has_caused_snapshot(self) -> bool {
+        self.received_snapshot.or(self.needed_snapshot) == Some(true)
+    }
 }
 
 /// The result of an election that a step has steered toward a chosen candidate.

@@ -111,6 +111,8 @@ impl Recovery {
         let start_ns = testbed.cluster().now_ns();
         let mut has_crash = false;
 
+        let activity = "a write through every node";
+        testbed.cluster_mut().note_activity(&activity);
         testbed.cluster_mut().want_answers(Answers::FromEveryShard);
         let poller = &mut testbed.poller;
         let is_in_time = poller.retry_until_deadline(limits.recovery_bound, |cluster| {

@@ -1,82 +1,125 @@
 //! Predicts the length of a run, and limits the time that one slow episode may take.
 //!
-//! Each episode has an estimate from before the run. The estimates of the remaining episodes are
-//! scaled by how much faster or slower the finished ones were.
+//! Each episode has an estimate from the target's timeouts. Those are upper bounds, which show
+//! little about the system's pace. The forecast therefore uses the time that the finished episodes
+//! took for each step, as soon as there are any.
 
 use std::time::Duration;
+
+use super::{record::EpisodeRecord, round::Episode, work::Work};
 
 /// The ratio of the time of all other episodes to the time after which an episode begins no further
 /// round. With its last round and its recovery, it then stays within a quarter of the run.
 const OTHERS_PER_EPISODE: f64 = 3.5;
-/// The share of the run that counts as already played at the estimated pace, so that the first
-/// episodes do not decide the forecast alone.
-const PRIOR_SHARE: f64 = 0.125;
 
-/// The estimated and the measured lengths of a run's episodes.
+/// The planned and the finished work of a run.
 #[derive(Debug, Clone, Default)]
 pub struct Forecast {
-    /// The estimate of each episode.
-    estimates: Vec<Duration>,
+    episodes: Vec<PlannedEpisode>,
+    /// The work of the phases that follow the episodes.
+    ending: Work,
     /// Whether each episode is limited to a share of the run, and skips its rounds beyond that.
     has_shares: bool,
-    /// The estimate of the rounds that have been played.
-    estimated: Duration,
+    /// The work of the rounds that have been played.
+    done: Work,
     /// The time that they took.
     measured: Duration,
 }
 
+#[derive(Debug, Clone, Copy)]
+struct PlannedEpisode {
+    work: Work,
+    estimate: Duration,
+}
+
 impl Forecast {
-    /// Starts from the `estimates` of the episodes. With `has_shares`, none of them may take more
-    /// than a quarter of the run.
-    pub fn new(estimates: Vec<Duration>, has_shares: bool) -> Self {
+    /// Starts from the `episodes` with their estimates, and the steps to which the run's ending is
+    /// comparable. With `has_shares`, no episode may take more than a quarter of the run.
+    pub fn new<'a>(
+        episodes: impl Iterator<Item = (&'a Episode, Duration)>,
+        ending_steps: u32,
+        has_shares: bool,
+    ) -> Self {
+        let planned = episodes.map(|(episode, estimate)| PlannedEpisode {
+            work: Work::of(episode),
+            estimate,
+        });
         Self {
-            estimates,
+            episodes: planned.collect(),
+            ending: Work::of_steps(ending_steps),
             has_shares,
             ..Self::default()
         }
     }
 
-    /// Records that the episode at `index` took `length` for this `share` of its planned rounds.
-    pub(super) fn note(&mut self, index: usize, share: f64, length: Duration) {
-        let estimate = self.estimates.get(index).copied().unwrap_or_default();
-        self.estimated += estimate.mul_f64(share);
-        self.measured += length;
+    /// Takes the `record` of an `episode` that has been played.
+    pub fn note(&mut self, episode: &Episode, record: &EpisodeRecord) {
+        let played = Work::of_beginning(episode, record.rounds.len().max(1));
+        self.done = [self.done, played].into_iter().sum();
+        self.measured += Duration::from_nanos(record.end_ns.saturating_sub(record.start_ns));
     }
 
-    /// Returns the expected length of the episodes after the one at `index`.
+    /// Returns the expected length of all episodes.
+    pub fn all_episodes(&self) -> Duration {
+        self.episodes.iter().map(|it| self.expected(it)).sum()
+    }
+
+    /// Returns the expected time from the end of the episode at `index` to the end of the run.
     pub(super) fn time_after(&self, index: usize) -> Duration {
-        let later: Duration = self.estimates.iter().skip(index + 1).sum();
-        // The scale is measured time over estimated time. Adding `prior` to both keeps it near 1
-        // until enough of the run has been measured.
-        let prior = self.estimates.iter().sum::<Duration>().mul_f64(PRIOR_SHARE);
-        if prior.is_zero() {
-            return later;
-        }
-        later.mul_f64((self.measured + prior).div_duration_f64(self.estimated + prior))
+        let later = self.episodes.iter().skip(index + 1);
+        let ending = self.ending.length(self.step_time().unwrap_or_default());
+        later.map(|it| self.expected(it)).sum::<Duration>() + ending
     }
 
     /// Returns the time that the rounds of the episode at `index` may take, or `None` if there is
-    /// no limit. An episode always gets at least its own estimate.
+    /// no limit. An episode always gets its own estimate, and more if the system has proved slow.
     pub(super) fn allowance(&self, index: usize) -> Option<Duration> {
+        let episode = self.episodes.get(index)?;
+        let own = episode.estimate.max(self.expected(episode));
         let others = self.measured + self.time_after(index);
-        let own = *self.estimates.get(index)?;
         self.has_shares
             .then(|| others.div_f64(OTHERS_PER_EPISODE).max(own))
+    }
+
+    fn expected(&self, episode: &PlannedEpisode) -> Duration {
+        let measured = self.step_time().map(|time| episode.work.length(time));
+        measured.unwrap_or(episode.estimate)
+    }
+
+    /// Returns the mean time of a step so far, if there was one.
+    fn step_time(&self) -> Option<Duration> {
+        let paced = self.measured.saturating_sub(self.done.sleep);
+        paced.checked_div(self.done.steps)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::episode::round::Round;
 
     #[test]
-    fn slow_system_lengthens_the_forecast_and_the_allowances() {
+    fn measured_pace_replaces_that_of_the_timeouts_but_scales_no_fixed_wait() {
         let seconds = Duration::from_secs;
-        let mut forecast = Forecast::new(vec![seconds(10); 8], true);
-        assert_eq!(forecast.allowance(0), Some(seconds(20)));
+        let steps = ["inject pause n1", "wait 1s", "heal all"].map(|it| it.parse().unwrap());
+        let episode = Episode {
+            rounds: vec![Round::of(steps.into())],
+            ..Episode::default()
+        };
 
-        forecast.note(0, 1.0, seconds(50));
-        assert_eq!(forecast.time_after(0), seconds(210));
-        assert_eq!(forecast.allowance(1).unwrap().as_secs(), 65);
+        for (length, left, allowance) in [(3, 26, 10), (51, 482, 137)] {
+            let episodes = [(&episode, seconds(10)); 8].into_iter();
+            let mut forecast = Forecast::new(episodes, 5, true);
+            assert_eq!(forecast.all_episodes(), seconds(80));
+
+            let record = EpisodeRecord {
+                number: 1,
+                end_ns: length * 1_000_000_000,
+                ..EpisodeRecord::default()
+            };
+            forecast.note(&episode, &record);
+            assert_eq!(forecast.time_after(0), seconds(left));
+            assert_eq!(forecast.allowance(1).unwrap().as_secs(), allowance);
+        }
     }
 }

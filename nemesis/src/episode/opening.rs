@@ -53,7 +53,7 @@ fn turn(seed: u64, count: usize) -> usize {
 
 /// Returns steps that cause one election, so that its length is measured. The list is empty if the
 /// target has no group of nodes whose elections can be observed.
-fn measured_election(subject: &Subject<'_>) -> Vec<Step> {
+pub(super) fn measured_election(subject: &Subject<'_>) -> Vec<Step> {
     let topology = &subject.model.topology;
     // If no node reports its leadership, a gap in the responses indicates an election.
     let has_reports = topology.roles.iter().any(|role| role.reports_leader);

@@ -16,12 +16,12 @@ use super::{
     theme::{STEPS_MAX, Theme},
     writer::{Writer, WrittenEpisode},
 };
-use crate::step::{Condition, Control, Step, WaitLimit};
+use crate::step::{Condition, Control, Operations, Step, WaitLimit};
 
 /// The estimate above which a theme of a default run gets fewer rounds.
 const THEME_ESTIMATE_MAX: Duration = Duration::from_secs(20);
-/// The estimate above which a theme for protocol events gets fewer rounds. It is also the limit for
-/// all themes together if the user named them.
+/// The estimate above which a theme gets fewer rounds although each has a situation of its own. It
+/// is also the limit for all themes together if the user named them.
 const ESTIMATE_MAX: Duration = Duration::from_secs(300);
 /// The estimate to which themes that the user named are repeated.
 const NAMED_ESTIMATE: Duration = Duration::from_secs(60);
@@ -35,6 +35,8 @@ const DEFAULT_NODES: usize = 3;
 pub(super) const ROUNDS_MIN: usize = 2;
 /// The mean number of terms in a generated round.
 const ELECTIONS_PER_GENERATED_ROUND: u32 = 3;
+/// The mean length of a `lag` step, in elections. Some write for ten, and others not at all.
+const ELECTIONS_PER_LAG: u32 = 4;
 /// The share of a theme's rounds that leaves none out.
 const ALL_ROUNDS: f64 = 1.0;
 
@@ -151,7 +153,8 @@ impl Packer<'_> {
 
     /// Rewrites the `episodes` of a run without a set time, with fewer rounds of those that are too
     /// long. Cheap rounds thus stay, however slow the elections are. Some situations of the
-    /// themes for protocol events need five nodes, so a larger cluster keeps all their rounds.
+    /// themes for protocol events need five nodes, so a larger cluster keeps all their rounds. It
+    /// also keeps those that a theme needs for its pairs, and those in which a node lags.
     fn shorten_default_run(&self, episodes: &[Episode]) -> Packed {
         let estimate_of = |theme: &Theme| {
             let own = episodes.iter().find(|episode| episode.theme == theme.name);
@@ -162,7 +165,7 @@ impl Packer<'_> {
         let share_max = ratio(DEFAULT_NODES, nodes.into()).powi(2);
 
         self.write_pass(0, |theme| {
-            if theme.for_events {
+            if theme.for_events || theme.pairs || theme.has_line("lag ") {
                 ESTIMATE_MAX.div_duration_f64(estimate_of(theme))
             } else {
                 THEME_ESTIMATE_MAX
@@ -330,7 +333,7 @@ pub fn extension_factor(episodes: &[Episode]) -> u32 {
 }
 
 /// Estimates the time that `episodes` take on a system with these timeouts. Systems differ in how
-/// much of a timeout they need, so the real time is usually within half of the estimate.
+/// much of a timeout they need, so a run scales this by its measured pace.
 pub fn estimate(episodes: &[Episode], election: Duration, restart: Duration) -> Duration {
     // Convert the timeouts to the times that an election and a restart are assumed to take.
     let election = election / 3;
@@ -363,6 +366,12 @@ fn estimate_step(step: &Step, election: Duration, restart: Duration) -> Duration
         }
         Step::Admin(_) => election / 3,
         Step::Control(Control::Election { .. }) => election,
+        Step::Control(Control::Lag(_)) => ELECTIONS_PER_LAG * election,
+        // Themes aim a single read at a node that is cut off, so it tends to stay pending.
+        Step::Control(Control::Aim {
+            operations: Operations::Read,
+            ..
+        }) => election * 2 / 3,
         Step::Control(_) => election / 10,
         Step::Sleep(time) => time.length(election),
         Step::Await(_) | Step::Heal(_) => restart / 2,

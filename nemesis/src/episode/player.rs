@@ -12,7 +12,7 @@ use std::time::Duration;
 use super::{
     forecast::Forecast,
     pace::Pace,
-    packer::{ROUNDS_MIN, ratio},
+    packer::ROUNDS_MIN,
     record::EpisodeRecord,
     round::{Episode, Round, ends_at_new_leader},
 };
@@ -27,7 +27,7 @@ pub trait EpisodeListener {
     /// Adapts the clients to `episode`. Returns the name of its shard, if it has one.
     fn begin(&self, episode: &Episode) -> Option<String>;
 
-    /// Takes the record of a finished episode, and the expected length of the later ones.
+    /// Takes the record of a finished episode, and the time that the run is expected to go on.
     fn end(&self, record: EpisodeRecord, time_left: Duration);
 }
 
@@ -89,9 +89,7 @@ pub fn play(
         let mut record = player.play_episode(index + 1, episode);
         record.shard = shard;
 
-        let length = Duration::from_nanos(record.end_ns - record.start_ns);
-        let share_played = ratio(record.rounds.len().max(1), episode.rounds.len().max(1));
-        forecast.note(index, share_played, length);
+        forecast.note(episode, &record);
 
         // A later pass repeats the same steps, so that the stored plan describes every pass.
         episodes[index].list_generated_steps(&record.rounds);

@@ -124,7 +124,7 @@ impl Rotation {
         };
         for shared in &turns.shared[..turns.shared.len() - 1] {
             for _ in 0..rounds {
-                rotation.play_shuffled(shared);
+                rotation.play_shuffled(shared, |_| true);
             }
         }
         rotation
@@ -132,11 +132,17 @@ impl Rotation {
 
     /// Returns the next alternative of the current episode.
     pub(super) fn choose(&mut self, turns: &Turns) -> usize {
-        self.play_shuffled(&turns.shared[turns.shared.len() - 1])
+        self.play_shuffled(&turns.shared[turns.shared.len() - 1], |_| true)
+    }
+
+    /// Like [`Self::choose`], among at least one of the alternatives.
+    pub(super) fn choose_among(&mut self, turns: &Turns, candidates: &[usize]) -> usize {
+        let shared = &turns.shared[turns.shared.len() - 1];
+        self.play_shuffled(shared, |alternative| candidates.contains(alternative))
     }
 
     /// Plays an alternative, and breaks ties at random so that choices are not correlated.
-    fn play_shuffled(&mut self, shared: &[usize]) -> usize {
+    fn play_shuffled(&mut self, shared: &[usize], is_candidate: impl Fn(&usize) -> bool) -> usize {
         let count = self.plays.len();
         // The order stays the same for `count` consecutive choices, and is then reshuffled.
         let mut rng = ChaCha8Rng::seed_from_u64(self.uses / count as u64);
@@ -145,6 +151,7 @@ impl Rotation {
 
         let mut order = Vec::from_iter(0..count);
         order.shuffle(&mut rng);
+        order.retain(is_candidate);
         self.play(shared, &order)
     }
 

@@ -28,7 +28,7 @@ pub struct Episode {
     /// Whether the run is undecided unless one of the rounds counts toward fault coverage.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub required: bool,
-    /// The components of a mixed workload that clients use. If it is empty, they use all.
+    /// The components of a mixed workload that get most requests, if any do.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub workloads: Vec<String>,
     /// The kind of operation that matters most.
@@ -105,6 +105,12 @@ impl Episode {
         let added = std::iter::successors(self.first_added(), TermSettings::successor);
         let added = added.take(ADDED_ROUNDS_MAX).map(Round::generated);
         self.rounds.iter().cloned().chain(added)
+    }
+
+    /// Returns true if a step waits until the leader has been replaced.
+    pub fn awaits_new_leader(&self) -> bool {
+        self.steps()
+            .any(|step| matches!(step.condition(), Some(Condition::LeaderIsNot(_))))
     }
 
     /// Returns the steps of the setup and of all rounds, in order.

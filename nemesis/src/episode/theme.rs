@@ -16,6 +16,8 @@ use crate::step::{WrittenStep, is_name};
 
 /// The valid values of a theme's `rounds`.
 const ROUNDS: RangeInclusive<usize> = 1..=1000;
+/// The most alternatives that are combined in pairs, whose number grows with the square.
+const PAIRED_MAX: usize = 40;
 /// The beginnings of the steps that inject a fault.
 const DISTURBING: [&str; 5] = ["inject ", "admin ", "gate ", "campaign ", "elect "];
 /// The most steps of an episode, and the number after which a plan gets no further episodes.
@@ -38,6 +40,9 @@ pub struct Theme {
     /// Whether default runs have it only if the target reports protocol events.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) for_events: bool,
+    /// Whether each alternative of an `any` among the `steps` should meet each one of the others.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) pairs: bool,
     #[serde(default)]
     pub(super) workloads: Vec<String>,
     #[serde(default)]
@@ -197,6 +202,15 @@ impl Theme {
         self.setup.iter().chain(&self.steps).flat_map(Item::lines)
     }
 
+    /// Returns the number of alternatives of each `any` that is directly among the `steps`.
+    pub(super) fn choices(&self) -> Vec<usize> {
+        let counts = self.steps.iter().filter_map(|item| match item {
+            Item::Any { any } => Some(any.len()),
+            _ => None,
+        });
+        counts.collect()
+    }
+
     pub(super) fn has_line(&self, start: &str) -> bool {
         self.lines().any(|line| line.starts_with(start))
     }
@@ -270,6 +284,14 @@ impl Theme {
         if steps > STEPS_MAX {
             return Err(format!(
                 "an episode may have {STEPS_MAX} steps, got {steps}; reduce `rounds` or `repeat`"
+            ));
+        }
+
+        let alternatives: usize = self.choices().iter().sum();
+        if self.pairs && alternatives > PAIRED_MAX {
+            return Err(format!(
+                "with `pairs`, the choices may have {PAIRED_MAX} alternatives in all, got \
+                 {alternatives}; nest some of them in another `any`"
             ));
         }
 

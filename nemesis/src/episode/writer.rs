@@ -15,6 +15,7 @@ use super::{
     check::Checker,
     choice::{choose, is_empty_wait},
     leaderless::{self, without_leader_reports},
+    pairs::{Pairs, Pick},
     pool::{Pool, Variety, variety},
     rotation::{Rotation, Turns},
     round::{Episode, Round},
@@ -23,7 +24,7 @@ use super::{
 };
 use crate::{
     fault::FaultSpec,
-    step::{Condition, Step, WaitLimit, fixed_nodes},
+    step::{Condition, Control, Step, WaitLimit, fixed_nodes},
     terms::{Move, TermSettings},
     text::spaced,
 };
@@ -91,6 +92,8 @@ pub(super) struct Writer<'a> {
     pools: BTreeMap<Pool, Vec<FaultSpec>>,
     /// The varieties that the plan has so far, or `None` if it need not include every variety.
     seen: Option<Vec<Variety>>,
+    /// Whether the steps that are being written have a later alternative in a `first`.
+    has_fallback: bool,
 }
 
 impl<'a> Writer<'a> {
@@ -113,6 +116,7 @@ impl<'a> Writer<'a> {
             rounds: 0,
             pools: BTreeMap::new(),
             seen,
+            has_fallback: false,
         }
     }
 
@@ -136,7 +140,7 @@ impl<'a> Writer<'a> {
         let rounds = if is_generated {
             self.generated_rounds(rounds, theme.extends)?
         } else {
-            self.listed_rounds(&theme.steps, rounds)?
+            self.listed_rounds(theme, rounds)?
         };
         let episode = Episode {
             theme: theme.name.clone(),
@@ -158,13 +162,21 @@ impl<'a> Writer<'a> {
         Ok(WrittenEpisode { episode, faults })
     }
 
-    /// Writes `count` rounds of `items`, and more while the pools have faults that must occur.
-    fn listed_rounds(&mut self, items: &[Item], count: usize) -> Result<Vec<Round>, String> {
+    /// Writes `count` rounds of `theme`, and more while the pools have faults that must occur. If
+    /// there is time for all rounds of a theme with `pairs`, it also gets those that they need.
+    fn listed_rounds(&mut self, theme: &Theme, count: usize) -> Result<Vec<Round>, String> {
+        let mut pairs = theme.pairs.then(|| Pairs::new(&theme.choices()));
         let mut rounds = Vec::new();
         loop {
             self.checker.next_round();
-            self.write_items(items, STEPS_PATH)?;
-            let is_last = rounds.len() + 1 >= count && !self.has_pending_faults();
+            match &mut pairs {
+                Some(pairs) => self.write_paired_items(&theme.steps, pairs)?,
+                None => self.write_items(&theme.steps, STEPS_PATH)?,
+            }
+            let lacks_pairs = count == theme.rounds
+                && rounds.len() < 2 * count
+                && pairs.as_ref().is_some_and(|pairs| !pairs.are_complete());
+            let is_last = rounds.len() + 1 >= count && !self.has_pending_faults() && !lacks_pairs;
 
             // Every round needs a wait without a time limit, which follows the system's pace and
             // detects an outage. In the last round, it must wait for a write. Add such a wait if it
@@ -227,8 +239,8 @@ impl<'a> Writer<'a> {
         Ok(self.steps)
     }
 
-    /// Returns the first of the theme's workloads that the run has, and one other. With more, each
-    /// would get too few operations.
+    /// Returns the workloads that get most requests: the first of the theme's that the run has, and
+    /// one other. With more, each would get too few operations.
     fn choose_workloads(&mut self, theme: &Theme) -> Vec<String> {
         let mut names = theme.workloads.clone();
         names.retain(|name| self.subject.workloads.contains(&name.as_str()));
@@ -248,6 +260,51 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
+    /// Writes the `items` of a round, whose choices complete as many `pairs` as they can.
+    fn write_paired_items(&mut self, items: &[Item], pairs: &mut Pairs) -> Result<(), String> {
+        pairs.begin_round();
+        let mut choice = 0;
+        for (index, item) in (1..).zip(items) {
+            let path = child_path(STEPS_PATH, index);
+            if let Item::Any { any } = item {
+                self.write_paired_choice(any, path, choice, pairs)?;
+                choice += 1;
+            } else {
+                self.write_item(item, path)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Writes the most useful alternative of `any` that the target supports.
+    fn write_paired_choice(
+        &mut self,
+        any: &[Item],
+        path: u64,
+        choice: usize,
+        pairs: &mut Pairs,
+    ) -> Result<(), String> {
+        self.first_success(any.len(), |writer, _| {
+            let candidates = pairs.most_useful(choice);
+            if candidates.is_empty() {
+                return Err("the target supports no alternative of a choice".to_owned());
+            }
+            let (rotation, turns) = writer.rotation(path, any.len());
+            let alternative = rotation.choose_among(turns, &candidates);
+
+            let result = writer.write_item(&any[alternative], child_path(path, alternative as u64));
+            let pick = Pick {
+                choice,
+                alternative,
+            };
+            match result {
+                Ok(()) => pairs.play(pick),
+                Err(_) => pairs.rule_out(pick),
+            }
+            result
+        })
+    }
+
     fn write_item(&mut self, item: &Item, path: u64) -> Result<(), String> {
         match item {
             Item::Line(line) => self.write_line(line),
@@ -260,12 +317,17 @@ impl<'a> Writer<'a> {
                 lines.try_for_each(|line| self.write_line(line))
             }
             Item::First { first } => self.first_success(first.len(), |writer, index| {
-                writer.write_item(&first[index], child_path(path, index as u64))
+                let outer_fallback = writer.has_fallback;
+                writer.has_fallback |= index + 1 < first.len();
+                let result = writer.write_item(&first[index], child_path(path, index as u64));
+                writer.has_fallback = outer_fallback;
+                result
             }),
             // The rotation may repeat an alternative before it has offered all others. Twice as
             // many attempts as alternatives are sure to reach each one.
             Item::Any { any } => self.first_success(2 * any.len(), |writer, _| {
-                let index = writer.next_alternative(path, any.len());
+                let (rotation, turns) = writer.rotation(path, any.len());
+                let index = rotation.choose(turns);
                 writer.write_item(&any[index], child_path(path, index as u64))
             }),
         }
@@ -276,7 +338,7 @@ impl<'a> Writer<'a> {
     fn first_success(
         &mut self,
         attempts: usize,
-        write: impl Fn(&mut Self, usize) -> Result<(), String>,
+        mut write: impl FnMut(&mut Self, usize) -> Result<(), String>,
     ) -> Result<(), String> {
         let mut first_reason = None;
         for attempt in 0..attempts {
@@ -293,15 +355,15 @@ impl<'a> Writer<'a> {
         Err(first_reason.unwrap_or_else(|| "a choice has no alternatives".to_owned()))
     }
 
-    /// Returns the least played of the `count` alternatives at `path`.
-    fn next_alternative(&mut self, path: u64, count: usize) -> usize {
+    /// Returns the rotation of the `count` alternatives at `path`, and the turns that it needs.
+    fn rotation(&mut self, path: u64, count: usize) -> (&mut Rotation, &Turns) {
         let resume = || Rotation::resume(&self.turns, path, count, self.rounds);
         let key = AnyKey {
             path,
             alternatives: count,
         };
         let rotation = self.rotations.entry(key).or_insert_with(resume);
-        rotation.choose(&self.turns)
+        (rotation, &self.turns)
     }
 
     /// Writes `line`, and repeats its random choices if the target does not support the result.
@@ -331,8 +393,12 @@ impl<'a> Writer<'a> {
         };
 
         // Reject or replace the conditions about a leader that this group cannot show.
-        let mut step = text.parse()?;
+        let mut step: Step = text.parse()?;
         let topology = &self.subject.model.topology;
+        if self.has_fallback && needs_new_leader(&step) {
+            // If nothing replaces a leader, such a step only times out. The fallback is better.
+            self.subject.require(Requirement::Election, self.group)?;
+        }
         if !topology.has_leader {
             leaderless::require_no_election(&step)?;
         } else if !topology.reports_leader(self.group) {
@@ -435,6 +501,11 @@ impl<'a> Writer<'a> {
         let rounds_max = ROUNDS_FOR_POOLS + self.subject.model.custom.len();
         has_faults && self.checker.round < rounds_max
     }
+}
+
+fn needs_new_leader(step: &Step) -> bool {
+    matches!(step.condition(), Some(Condition::LeaderIsNot(_)))
+        || matches!(step, Step::Control(Control::Election { .. }))
 }
 
 /// Returns the path hash of the item `index` within the item at `path`.

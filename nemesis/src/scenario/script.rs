@@ -184,7 +184,8 @@ impl StepList {
                     continue;
                 }
                 // Aimed operations may succeed during any later step.
-                Step::Workload(Workload::Resume) | Step::Control(Control::Aim { .. }) => {
+                Step::Workload(Workload::Resume)
+                | Step::Control(Control::Aim { .. } | Control::Lag(_)) => {
                     idle_since = None;
                     continue;
                 }

@@ -12,7 +12,7 @@ use crate::text::{expected_one_of, spaced, stored_as_text};
 
 /// The words with which these steps begin.
 pub(super) const VERBS: &[&str] = &[
-    "gate", "release", "drop", "campaign", "elect", "write", "flood", "read",
+    "gate", "release", "drop", "campaign", "elect", "write", "flood", "read", "lag",
 ];
 /// The most messages or writes of one step.
 const COUNT_MAX: usize = 10_000;
@@ -50,6 +50,8 @@ pub enum Control {
         /// The nodes.
         nodes: Template,
     },
+    /// Makes clients write until these nodes, which a fault keeps away, need a snapshot.
+    Lag(Template),
 }
 
 /// The point to which an election is steered.
@@ -83,7 +85,7 @@ impl Control {
             Self::Election {
                 candidate, voters, ..
             } => [candidate].into_iter().chain(voters).collect(),
-            Self::Aim { nodes, .. } => vec![nodes],
+            Self::Aim { nodes, .. } | Self::Lag(nodes) => vec![nodes],
         }
     }
 
@@ -97,7 +99,7 @@ impl Control {
             Self::Election { .. } => ["gate all", "pause one"]
                 .map(|text| text.parse().expect("it has no names"))
                 .into(),
-            Self::Gate(None) | Self::Aim { .. } => Vec::new(),
+            Self::Gate(None) | Self::Aim { .. } | Self::Lag(_) => Vec::new(),
         }
     }
 
@@ -140,6 +142,7 @@ impl FromStr for Control {
             ["flood", number, "at", nodes @ ..] => aim(Operations::Flood(count(number)?), nodes),
             ["read", "at", nodes @ ..] => aim(Operations::Read, nodes),
             ["read", "all", "at", nodes @ ..] => aim(Operations::FullRead, nodes),
+            ["lag", nodes @ ..] => node_list(nodes).map(Self::Lag),
             ["write", ..] => Err(expected("a form like `write 3 at n1`")),
             ["flood", ..] => Err(expected("a form like `flood 100 at n1`")),
             ["read", ..] => Err(expected("a form like `read at n1` or `read all at n1`")),
@@ -230,6 +233,7 @@ impl fmt::Display for Control {
                     None => Ok(()),
                 }
             }
+            Self::Lag(nodes) => write!(f, "lag {nodes}"),
             Self::Aim { operations, nodes } => match operations {
                 Operations::Writes(count) => write!(f, "write {count} at {nodes}"),
                 Operations::Flood(count) => write!(f, "flood {count} at {nodes}"),

@@ -13,6 +13,7 @@ use crate::campaign::{
     self, Campaign, Case, CaseOutcome, CheckedChild, ChildOptions, ChildRun, JOURNAL, JobResult,
     Journal, Parallelism, RunPool, STATE, State,
 };
+use crate::config::jobs::Jobs;
 use crate::config::limit::Limit;
 use crate::config::span::Span;
 use crate::evidence::StoredRun;
@@ -196,7 +197,8 @@ impl<'a> CampaignRunner<'a> {
         // A search generates its runs on demand. Advance it past the finished ones now, so that
         // they are in the summary even if no time is left to start a job.
         schedule.skip(&checked)?;
-        let parallelism = Parallelism::new(self.options.jobs.or(self.campaign.jobs));
+        let parallelism =
+            Parallelism::new(self.options.jobs.map_or(self.campaign.jobs, Jobs::fixed));
         let jobs = (0..parallelism.most).map(|_| Attempt::Next).collect();
         let work = || self.pool.work(jobs, parallelism, advance);
         self.pool.listening(work).map_err(writing(self.directory))
@@ -294,6 +296,7 @@ impl<'a> CampaignRunner<'a> {
             target_file: case.plan.cluster.target_file().map(Path::to_owned),
             known: self.campaign.known.clone(),
             limit: limit.map(|limit| limit.max(Limit::MIN)),
+            ..ChildOptions::default()
         }
     }
 

@@ -4,11 +4,14 @@ use super::super::run_report::with_report;
 use super::super::{approval, known};
 use super::{CheckedFile, invalid_level};
 use crate::args::CheckArgs;
-use crate::evaluate::{check_run, identify_stored_findings};
-use crate::evidence::{Evidence, is_finished, resolve_run};
+use crate::checks::whole::{self, Cluster};
+use crate::evaluate::{CheckedRun, check_run, identify_stored_findings};
+use crate::evidence::{Evidence, StoredRun, is_finished, resolve_run};
 use crate::failure::Failure;
 use crate::plan::Plan;
 use crate::report;
+use crate::store::{clusters, confined};
+use crate::verdict::{ClusterResult, Verdict};
 use std::path::{Path, PathBuf};
 
 /// Returns the directory of the finished run at `path`, or `None` if there is none or `args` select
@@ -36,8 +39,8 @@ fn apply_flags(plan: &mut Plan, args: &CheckArgs) -> Result<(), String> {
     }
 }
 
-/// Computes the verdict of `run` again from its stored evidence.
-pub(super) fn check(run: &Path, args: &CheckArgs) -> Result<CheckedFile, Failure> {
+/// Opens `run`, and checks its own evidence as `args` request.
+fn check_evidence(run: &Path, args: &CheckArgs) -> Result<(StoredRun, CheckedRun), Failure> {
     let mut opened = Evidence::open(run)?;
     // An error from the flags is held back until after `refuse_level`. A user-defined workload has
     // no consistency levels at all, and that message is the more useful one.
@@ -58,6 +61,45 @@ pub(super) fn check(run: &Path, args: &CheckArgs) -> Result<CheckedFile, Failure
 
     let workload = plan.load();
     let checked = check_run(&dir.name(), evidence, &*workload, &super::budget(args))?;
+    Ok((opened, checked))
+}
+
+/// Checks the other clusters of the run `opened`, and combines them with its own `verdict`.
+fn with_clusters(
+    opened: &StoredRun,
+    verdict: Verdict,
+    args: &CheckArgs,
+) -> Result<Verdict, Failure> {
+    let stored = opened.verdict.iter().flat_map(|verdict| &verdict.clusters);
+    let (shown, others): (Vec<_>, Vec<_>) = stored.partition(|cluster| cluster.is_shown);
+    let Some(&&ClusterResult { number, .. }) = shown.first() else {
+        return Ok(verdict);
+    };
+
+    let mut checked_others = Vec::new();
+    for &ClusterResult { number, .. } in others {
+        let path = confined::inside(opened.directory.path(), clusters::relative(number))?;
+        let (other, checked) = check_evidence(&path, args)?;
+        checked_others.push(Cluster {
+            number,
+            plan: other.evidence.plan,
+            verdict: checked.verdict,
+        });
+    }
+    let own = Cluster {
+        number,
+        plan: opened.evidence.plan.clone(),
+        verdict,
+    };
+    Ok(whole::combine(&own, &checked_others))
+}
+
+/// Computes the verdict of `run` again from its stored evidence.
+pub(super) fn check(run: &Path, args: &CheckArgs) -> Result<CheckedFile, Failure> {
+    let (opened, mut checked) = check_evidence(run, args)?;
+    checked.verdict = with_clusters(&opened, checked.verdict, args)?;
+    let dir = &opened.directory;
+    let evidence = &opened.evidence;
 
     // An early version of ordeal stored too little evidence to check progress and coverage again,
     // so those results are taken from the stored verdict.

@@ -38,6 +38,7 @@ pub(super) fn run_stage<T>(
     // This runs after all processes have exited, for any reason, so none can still write there.
     let remove = || temporary.iter().for_each(TemporaryDirectory::remove);
     let options = RunOptions {
+        cluster: None,
         is_generated: false,
         results,
         clock: RunClock::start(),

@@ -59,7 +59,7 @@ pub(crate) enum FailoverRemedy {
 }
 
 /// The number of planned and confirmed faults of one class.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ClassCount {
     pub(crate) planned: usize,
     pub(crate) confirmed: usize,

@@ -24,6 +24,9 @@ pub(crate) struct AppliedExcuse {
     /// The fault that explains the first failure.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) fault: Option<FaultRef>,
+    /// The cluster that had the failures, if it is not the one whose evidence the run shows.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) cluster: Option<u16>,
 }
 
 /// The effect of an excuse on a failure.

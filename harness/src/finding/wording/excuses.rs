@@ -22,6 +22,9 @@ impl Display for AppliedExcuse {
         if !self.nodes.is_empty() {
             write!(f, " of {}", list(&self.nodes))?;
         }
+        if let Some(number) = self.cluster {
+            write!(f, " in cluster {number}")?;
+        }
 
         write!(f, " ({}", self.excuse)?;
         if let Some(time) = self.time {

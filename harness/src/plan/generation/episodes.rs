@@ -8,12 +8,12 @@ use crate::plan::Plan;
 use crate::plan::error::PlanError;
 use crate::plan::fault_support::FaultSupport;
 use crate::plan::faults::Episodes;
-use crate::plan::themes::with_built_in_themes;
+use crate::plan::themes::{OPTIONAL_THEMES, with_built_in_themes};
 use crate::plan::variation::settings_of;
 use crate::target::Target;
 use crate::target::system::Description;
 use ordeal_nemesis::internal::{
-    Budget, Demand, Episode, Packed, Round, Subject, Theme, pack, seeds_of_cycle,
+    Budget, Demand, Episode, Packed, Round, Subject, Theme, deal, pack, seeds_of_cycle,
 };
 use ordeal_nemesis::planner::Nemesis;
 use ordeal_nemesis::planner::internal::declared_names;
@@ -68,6 +68,7 @@ impl<'a> EpisodePacker<'a> {
     /// Returns the themes of a default run.
     fn default_themes(&self, own: &[Theme]) -> Vec<Theme> {
         let mut themes = with_built_in_themes(own);
+        themes.retain(|theme| own.contains(theme) || !OPTIONAL_THEMES.contains(&&*theme.name));
 
         // Some themes are only for targets that report protocol events. For other targets, they are
         // dropped here, so that the verdict does not list them as omitted.
@@ -145,6 +146,19 @@ impl<'a> EpisodePacker<'a> {
 
     /// Returns the episodes of `themes` that suit the target and the `budget`.
     fn pack(&self, themes: &[Theme], budget: Budget, seed: u64) -> Packed {
+        self.with_subject(seed, |subject| pack(themes, subject, budget, seed))
+    }
+
+    /// Deals the plan's episodes to at most `count` clusters.
+    pub(super) fn deal(&self, count: u16) -> Vec<Vec<Episode>> {
+        let episodes = self.plan.faults.episodes();
+        self.with_subject(self.plan.seed, |subject| {
+            deal(episodes, count, subject, self.unlimited_budget())
+        })
+    }
+
+    /// Calls `work` with the description of the target in a run with this `seed`.
+    fn with_subject<T>(&self, seed: u64, work: impl FnOnce(&Subject<'_>) -> T) -> T {
         let cluster = &self.plan.cluster;
         let target = self.target;
         let mut support = FaultSupport::new(self.plan, target);
@@ -167,7 +181,7 @@ impl<'a> EpisodePacker<'a> {
             may_exit_when_removed: cluster.system.as_ref().is_some_and(Description::has_join),
             obstacle: &|fault, group| support.obstacle(fault, group),
         };
-        pack(themes, &subject, budget, seed)
+        work(&subject)
     }
 
     /// Returns the workloads on which an episode may focus. Only the default mix has any, because
@@ -225,7 +239,7 @@ mod tests {
         THEMES
             .iter()
             .map(|(name, _)| *name)
-            .filter(move |name| !others.contains(name))
+            .filter(move |name| !others.contains(name) && !OPTIONAL_THEMES.contains(name))
     }
 
     #[test]
@@ -238,6 +252,93 @@ mod tests {
             assert_eq!(episodes.omitted_themes, BTreeMap::new(), "{text}");
             assert!(themes_of_raft().eq(episodes.names()), "{text}");
         }
+    }
+
+    /// Returns the condition, the way out and the task of each round of `busy-leader`.
+    fn combinations(seed: u64) -> Vec<[usize; 3]> {
+        let plan = plan(&format!("target = 'etcd'; nodes = 3; seed = {seed}")).unwrap();
+        let mut episodes = plan.faults.episodes().iter();
+        let episode = episodes.find(|it| it.theme == "busy-leader").unwrap();
+
+        let combination = |round: &Round| {
+            let text = String::from_iter(round.steps.iter().map(|step| format!("{step};")));
+            let (before, after) = text.split_once("heal out;").unwrap();
+            let first_of = |text: &str, alternatives: &[&[&str]]| {
+                let is_there = |words: &&[&str]| words.iter().any(|word| text.contains(word));
+                let position = alternatives.iter().position(is_there);
+                position.unwrap_or(alternatives.len())
+            };
+            let read = "$old;read all at $old;wait serves";
+            [
+                first_of(before, &[&["clock"], &["as error"], &["reset"]]),
+                first_of(
+                    before,
+                    &[&["pause", "slow-fsync"], &["stop"], &["kill", "power-loss"]],
+                ),
+                first_of(after, &[&["as crash"], &[read]]),
+            ]
+        };
+        episode.rounds.iter().map(combination).collect()
+    }
+
+    #[test]
+    fn run_has_every_pair_and_a_campaign_every_combination() {
+        let mut of_campaign = BTreeSet::new();
+        for seed in 1..=24 {
+            let rounds = combinations(seed);
+            let pairs = [(0, 1), (0, 2), (1, 2)].map(|(first, second)| {
+                BTreeSet::from_iter(rounds.iter().map(|it| (it[first], it[second]))).len()
+            });
+            assert_eq!(pairs, [4 * 4, 4 * 3, 4 * 3], "seed {seed}");
+            of_campaign.extend(rounds);
+        }
+        assert_eq!(of_campaign.len(), 4 * 4 * 3);
+    }
+
+    #[test]
+    fn theme_that_others_cover_runs_only_by_its_name() {
+        let default = plan("nodes = 3").unwrap().faults.episode_keys();
+        for name in OPTIONAL_THEMES {
+            assert!(!default.names().contains(&name));
+            let named = plan(&format!("nodes = 3; nemesis = '{name}'")).unwrap();
+            assert_eq!(named.faults.episodes()[0].theme, name);
+        }
+    }
+
+    #[test]
+    fn clusters_share_every_round_once_and_evenly() {
+        let whole = plan("nodes = 3; seed = 1").unwrap();
+        let target = whole.resolve_target(&Targets::default()).target;
+        let rounds = |episodes: &[Episode]| {
+            let rounds = episodes.iter().flat_map(|episode| &episode.rounds);
+            let mut texts = Vec::from_iter(rounds.map(|round| format!("{round:?}")));
+            texts.sort();
+            texts
+        };
+
+        let shares = Vec::from_iter((0..4).map(|index| {
+            let mut share = whole.clone();
+            FaultGenerator::new(&mut share, &*target)
+                .keep_share(index, 4)
+                .unwrap();
+            share
+        }));
+        let episodes = shares.iter().flat_map(|share| share.faults.episodes());
+        let episodes = Vec::from_iter(episodes.cloned());
+        assert_eq!(rounds(&episodes), rounds(whole.faults.episodes()));
+
+        let steps = |plan: &Plan| {
+            plan.faults
+                .episodes()
+                .iter()
+                .flat_map(Episode::steps)
+                .count()
+        };
+        for share in &shares {
+            assert!(steps(share) < steps(&whole) / 3);
+            assert_eq!(plan(&share.to_toml()).unwrap().faults, share.faults);
+        }
+        assert!(shares.iter().any(|it| it.faults.requires_data_failover()));
     }
 
     #[test]

@@ -160,7 +160,7 @@ fn involves_operations(step: &Step) -> bool {
     let condition = match step {
         Step::Wait { until, .. } => until,
         Step::Expect { that, .. } => that,
-        Step::Control(Control::Aim { .. }) => return true,
+        Step::Control(Control::Aim { .. } | Control::Lag(_)) => return true,
         _ => return false,
     };
     matches!(

@@ -7,6 +7,7 @@
 use crate::checks::invariants::summarize;
 use crate::finding::facts::{TraceGap, TraceSummary, TraceViolation};
 use crate::plan::Plan;
+use crate::run::snapshot_signs::SnapshotSigns;
 use crate::store::RunDirectory;
 use crate::time::clock::RunClock;
 use ordeal_checker::history::Time;
@@ -14,6 +15,7 @@ use ordeal_checker::protocol::{Checker, Kind, Place, Report, Source, quote};
 use ordeal_nemesis::Node;
 use std::fs::File;
 use std::io::{self, BufReader, Read as _, Seek as _};
+use std::sync::Arc;
 
 /// The number of bytes of a file that are read at once.
 const CHUNK_BYTES: u64 = 1 << 20;
@@ -91,6 +93,7 @@ pub(super) struct EventReader {
     checker: Checker,
     files: Vec<NodeFile>,
     clock: RunClock,
+    snapshots: Arc<SnapshotSigns>,
 }
 
 impl EventReader {
@@ -98,7 +101,12 @@ impl EventReader {
     ///
     /// # Errors
     /// If a file cannot be opened.
-    pub(super) fn open(plan: &Plan, directory: &RunDirectory, clock: RunClock) -> io::Result<Self> {
+    pub(super) fn open(
+        plan: &Plan,
+        directory: &RunDirectory,
+        clock: RunClock,
+        snapshots: Arc<SnapshotSigns>,
+    ) -> io::Result<Self> {
         let mut checker = Checker::new();
         let reporting_nodes = plan.reporting_nodes();
         let initial_node_count = plan.cluster.topology().count();
@@ -120,6 +128,7 @@ impl EventReader {
             checker,
             files,
             clock,
+            snapshots,
         })
     }
 
@@ -131,6 +140,7 @@ impl EventReader {
 
         for (file_index, line) in interleaved(&chunks) {
             let file = &mut self.files[file_index];
+            self.snapshots.note_protocol_event(file.node, line);
             if let Err(error) = self.checker.push(file.source, line) {
                 file.error.get_or_insert_with(|| error.to_string());
             }

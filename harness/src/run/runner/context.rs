@@ -30,6 +30,8 @@ pub(super) struct RunContext<'a> {
     pub(super) history: HistoryRecorder,
     /// The signals that pause, direct and stop the workers.
     pub(super) control: WorkerControl,
+    /// Whether a node has crashed before the first fault.
+    pub(super) has_early_crash: bool,
 }
 
 impl RunContext<'_> {

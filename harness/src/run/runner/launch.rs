@@ -25,6 +25,7 @@ use crate::run::recorder::HistoryRecorder;
 use crate::run::recording::Recordings;
 use crate::run::revival::Revival;
 use crate::run::setting::RunSetting;
+use crate::run::snapshot_signs::SnapshotSigns;
 use crate::run::watch::{Watcher, watch};
 use crate::run::worker::WorkerControl;
 use parking_lot::Mutex;
@@ -54,18 +55,27 @@ pub(super) fn launch<'a>(
 
     let mut cluster = ClusterView::of(&plan, &*setting.parts.target);
     cluster.revival = Revival::new(LiveKnown::new(&setting.known, setting.directory.path()));
+    cluster.snapshots = Arc::new(SnapshotSigns::of(&plan));
     let cluster = Arc::new(cluster);
 
-    let mut live = Live::new(setting.clock, history.counters.clone(), cluster.clone());
+    let mut live = Live::new(
+        setting.clock,
+        setting.progress.clone(),
+        history.counters.clone(),
+        cluster.clone(),
+    );
     live.names = plan.node_names().into();
     live.is_detailed = setting.is_verbose;
     live.lists_faults = plan.faults.pacing() != Pacing::Rounds;
+    let can_deal = plan.cluster.external().is_none() && setting.interaction.is_none();
+    live.may_suggest_jobs = (can_deal && !plan.faults.fills_time()).into();
     let live = Arc::new(live);
 
     let is_set_up = Arc::new(AtomicBool::new(false));
     let subscribers = vec![
         recordings.subscriber(),
-        violation_watcher(&plan, setting, cluster.clone()),
+        violation_watcher(setting, cluster.clone()),
+        snapshot_watcher(cluster.snapshots.clone()),
         setup_watcher(is_set_up.clone()),
         election_announcer(&plan, live.clone()),
     ];
@@ -85,7 +95,7 @@ pub(super) fn launch<'a>(
     let log_times = LogTimes::start(&plan, setting)?;
 
     let deployed = DeployedCluster::start(&plan, setting, &cluster, live.clone())?;
-    let audit = Audit::start(setting, &plan, &stream)?;
+    let audit = Audit::start(setting, &plan, &stream, &cluster.snapshots)?;
     let record = initial_record(&plan, setting, &deployed);
     let observers =
         ClusterObservers::start(&deployed, setting, &plan, &cluster, recordings, &stream)?;
@@ -100,6 +110,7 @@ pub(super) fn launch<'a>(
         cluster,
         live,
         history,
+        has_early_crash: false,
     };
     let monitors = Monitors {
         observers,
@@ -135,16 +146,14 @@ fn initial_record(plan: &Plan, setting: &RunSetting, deployed: &DeployedCluster)
     }
 }
 
-/// Starts checking the operations in `history` as they are recorded, if the plan asks for that.
+/// Starts checking the operations in `history` as they are recorded.
 fn watch_history(
     history: &mut HistoryRecorder,
     plan: &Plan,
     setting: &RunSetting,
     live: &Arc<Live>,
 ) -> Result<(), RunError> {
-    if plan.watches_for_violations()
-        && let Some(monitor) = plan.checks.monitor(&*setting.workload)
-    {
+    if let Some(monitor) = plan.checks.monitor(&*setting.workload) {
         let is_built_in = plan.capabilities().has_built_in_operations;
         let watcher = Watcher::new(monitor, setting.known.clone(), is_built_in);
         let events = watch(watcher, live.clone(), setting.violation.clone());
@@ -153,9 +162,8 @@ fn watch_history(
     Ok(())
 }
 
-/// Returns a subscriber that reports the first certain violation, if the plan watches for one.
-fn violation_watcher(plan: &Plan, setting: &RunSetting, cluster: Arc<ClusterView>) -> Subscriber {
-    let is_watching = plan.watches_for_violations();
+/// Returns a subscriber that reports the first certain violation.
+fn violation_watcher(setting: &RunSetting, cluster: Arc<ClusterView>) -> Subscriber {
     let violation = setting.violation.clone();
     let known = LiveKnown::new(&setting.known, setting.directory.path());
 
@@ -166,11 +174,15 @@ fn violation_watcher(plan: &Plan, setting: &RunSetting, cluster: Arc<ClusterView
         }
         // A correct node may log an error under some faults, such as a failing disk.
         let may_be_excused = || cluster.mortality.lock().may_excuse(Symptom::Report(event));
-        if is_watching && event.kind.is_violation() && !may_be_excused() {
+        if event.kind.is_violation() && !may_be_excused() {
             // Only the first violation is kept.
             let _ = violation.set(event.to_string());
         }
     })
+}
+
+fn snapshot_watcher(signs: Arc<SnapshotSigns>) -> Subscriber {
+    Box::new(move |event| signs.note_event(event))
 }
 
 /// Returns a subscriber that sets `is_set_up` at the first `setup_complete`, the message with which

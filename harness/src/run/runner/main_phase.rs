@@ -12,6 +12,7 @@ use super::workers::Workers;
 use crate::config::span::Span;
 use crate::evidence::RunRecord;
 use crate::finding::facts::{DiskUse, LostFiles, OwnCommands};
+use crate::plan::FaultSource;
 use crate::run::error::RunError;
 use crate::run::injection::Injection;
 use ordeal_checker::history::Time;
@@ -172,9 +173,10 @@ impl<'r, 'a> MainPhase<'r, 'a> {
 
         self.record.stopped = run.setting.clock.now();
         run.control.stop.cancel();
-        while let Some(result) = self.workers.join_next().await {
-            result?;
-        }
+        run.live.set_activity("the responses to the last requests");
+        self.workers
+            .join_all(run.setting.time_for_last_responses())
+            .await?;
 
         self.record.disk_use = self.workers.disk_use.measure(&run.deployed).await;
 
@@ -212,7 +214,7 @@ impl<'r, 'a> MainPhase<'r, 'a> {
 }
 
 /// Waits for the first violation and announces it. Returns it if it ends the main phase, and never
-/// returns if the plan only watches for violations.
+/// returns otherwise.
 async fn stopping_violation(run: &RunContext<'_>) -> String {
     let violation = run.setting.violation.wait().await;
     run.live.announce_violation(violation);
@@ -224,7 +226,9 @@ async fn stopping_violation(run: &RunContext<'_>) -> String {
         run.live.log("note", OwnCommands { since });
     }
 
-    if run.plan.watches_for_violations() && !run.plan.phases.stop_on_violation {
+    // In a session, the user decides whether to go on after an early crash.
+    let is_futile = run.has_early_crash && run.plan.faults.source() != FaultSource::Prompt;
+    if !run.plan.phases.stop_on_violation && !is_futile {
         std::future::pending::<()>().await;
     }
     violation.clone()

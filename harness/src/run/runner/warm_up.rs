@@ -184,7 +184,7 @@ impl<'r, 'a> WarmUp<'r, 'a> {
 
     /// Reports a crash during the warm-up as the run's violation, which ends the main phase at its
     /// start. Injecting faults would only obscure that the node crashes without any.
-    fn report_crash(&self) {
+    fn report_crash(&mut self) {
         // Some exits are excused even without a fault, such as a requested restart. A crash that
         // the user has accepted as a known finding does not stop the run either.
         let is_new_crash = |exit: &NodeDeath| {
@@ -195,6 +195,7 @@ impl<'r, 'a> WarmUp<'r, 'a> {
             let reason = format!("{} crashed during the warm-up", crash.death.node);
             // Only the first violation is kept.
             let _ = self.run.setting.violation.set(reason);
+            self.run.has_early_crash = true;
         }
     }
 }

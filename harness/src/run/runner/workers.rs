@@ -14,13 +14,19 @@ use ordeal_checker::history::Process;
 use ordeal_workloads::workload::Generator;
 use ordeal_workloads::{Key, Kind, Request};
 use std::collections::{BTreeSet, VecDeque};
+use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::task::JoinSet;
+use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
 
 /// The workers of a run, and what the finished ones leave for the final reads.
 pub(super) struct Workers {
     context: WorkerContext,
     tasks: JoinSet<Result<FinishedWorker, ClientError>>,
+    /// Ends the requests of the workers, but not those of the harness's own sessions.
+    abandon: CancellationToken,
     used_keys: BTreeSet<Key>,
     /// The cleanup requests of each finished worker.
     cleanup: VecDeque<Vec<Request>>,
@@ -42,6 +48,7 @@ impl Workers {
             recorder: run.history.clone(),
             shards: run.cluster.shards.clone(),
             requests_end: setting.limit.map(Limit::requests_end),
+            abandon: CancellationToken::new(),
             deadlines: Deadlines::of(plan),
             has_sessions: plan.checks.guarantees.needs_sessions(),
             // Episodes (`Pacing::Rounds`) advance on acknowledged writes. If their workload has no
@@ -54,6 +61,7 @@ impl Workers {
         Workers {
             context,
             tasks: JoinSet::new(),
+            abandon: CancellationToken::new(),
             used_keys: BTreeSet::new(),
             cleanup: VecDeque::new(),
             disk_use: DiskUseMeter::default(),
@@ -130,6 +138,7 @@ impl Workers {
         for worker in PlannedWorkers::of(&run.plan).iter() {
             let mut context = self.context.clone();
             context.deadlines.default = worker.deadline;
+            context.abandon = self.abandon.clone();
             let process = Process(first_process + u64::from(worker.number));
             let mut session = ClientSession::new(context, process, worker.node);
 
@@ -148,6 +157,26 @@ impl Workers {
             sessions.push(task.await??);
         }
         Ok(sessions)
+    }
+
+    /// Waits for all workers, which have been told to stop. After `patience`, they give up their
+    /// requests, which are then indeterminate.
+    pub(super) async fn join_all(&mut self, patience: Option<Duration>) -> Result<(), RunError> {
+        let abandon = self.abandon.clone();
+        let mut all = pin!(async {
+            while let Some(result) = self.join_next().await {
+                result?;
+            }
+            Ok(())
+        });
+
+        if let Some(patience) = patience {
+            match timeout(patience, &mut all).await {
+                Ok(result) => return result,
+                Err(_) => abandon.cancel(),
+            }
+        }
+        all.await
     }
 
     /// Waits for the next worker to finish, and keeps its keys and cleanup requests. Returns `None`

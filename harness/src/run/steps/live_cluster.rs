@@ -16,11 +16,12 @@ use ordeal_checker::history::Time;
 use ordeal_nemesis::backend::{AdminCommand, AdminCommandKind};
 use ordeal_nemesis::internal::{
     AimedProgress, Answers, Cluster, DeadlineClock, FaultReport, FaultRequest, FaultStatus, Gates,
-    Operations, Outage, Shard, Successes,
+    Inventory, Operations, Outage, Shard, Successes,
 };
 use ordeal_nemesis::process::{Lifecycle, State};
 use ordeal_nemesis::scenario::{NodeObservation, Observation, StepEvent, Workload};
 use ordeal_nemesis::{FaultClass, Node};
+use std::fmt::Display;
 use std::thread::Scope;
 use std::time::{Duration, Instant};
 
@@ -251,6 +252,10 @@ impl Cluster for LiveCluster<'_, '_> {
         self.context.lines.record(FaultLine::Step(event));
     }
 
+    fn note_activity(&mut self, activity: &dyn Display) {
+        self.context.live.set_activity(activity);
+    }
+
     fn note_fault_change(&mut self) {
         self.faults_changed_at = Instant::now();
         self.fresh_from = self.faults_changed_at;
@@ -329,11 +334,53 @@ impl Cluster for LiveCluster<'_, '_> {
         self.runner.injector.observer.log_index(node)
     }
 
+    fn log_start(&self, node: Node) -> Option<u64> {
+        let cluster = &self.context.cluster;
+        let queried = || {
+            Some(
+                self.context
+                    .backends
+                    .admin
+                    .as_deref()?
+                    .standing(node)
+                    .ok()?
+                    .first,
+            )
+        };
+        // A status has 0 if the target does not report the index.
+        let is_reported = |index: &u64| *index > 0;
+        let polled = cluster.status(node).map(|status| status.first_index);
+        polled
+            .filter(is_reported)
+            .or_else(|| queried().filter(is_reported))
+            .or_else(|| cluster.snapshots.log_start(node))
+    }
+
+    fn snapshots_received(&self, node: Node) -> Option<u64> {
+        self.context.cluster.snapshots.received(node)
+    }
+
+    fn files(&self, node: Node) -> Option<Inventory> {
+        self.context
+            .backends
+            .disks
+            .as_deref()?
+            .inventory(node)?
+            .ok()
+    }
+
     fn aim(&mut self, operations: Operations, nodes: &[Node]) {
         let context = self.context;
         let reads = AllowedReads::new(&context.plan, &context.times, &*context.workload);
         let nodes = if self.has_history { nodes } else { &[] };
         context.control.aimed.place(operations, nodes, &reads);
+    }
+
+    fn aim_read_back(&mut self, nodes: &[Node]) {
+        let context = self.context;
+        let reads = AllowedReads::new(&context.plan, &context.times, &*context.workload);
+        let nodes = if self.has_history { nodes } else { &[] };
+        context.control.aimed.place_read_back(nodes, &reads);
     }
 
     fn aimed(&self) -> AimedProgress {

@@ -18,7 +18,8 @@ use std::time::Instant;
 /// The divisor of the timeout for a brief order. A step uses those to flood a node with writes,
 /// each of which the worker abandons quickly.
 const BRIEF_PER_TIMEOUT: u32 = 20;
-/// One in this many requests goes to any shard. The shards share their nodes, so all need traffic.
+/// One in this many requests goes to any shard and any workload of a mix. The shards share their
+/// nodes, so all need traffic, and every workload should meet every kind of round.
 const UNSTEERED_PERIOD: u32 = 4;
 /// The most requests that a worker passes over in search of one for the right shard.
 const PASSED_MAX: usize = 50;
@@ -164,6 +165,10 @@ impl Stream<'_> {
 
     /// Returns the workloads of a mix to which the next request is limited, or none for all.
     fn workloads_for(&self, order: Option<&Order>) -> Vec<WorkloadName> {
+        if order.is_none() && self.own_turns.is_multiple_of(UNSTEERED_PERIOD) {
+            return Vec::new();
+        }
+
         let of_episode = self.control.traffic.workloads();
         let is_write_step = order.is_some_and(|order| order.read.is_none() && !order.is_brief);
         if !of_episode.is_empty() || !is_write_step {

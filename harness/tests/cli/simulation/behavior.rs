@@ -56,6 +56,8 @@ pub(crate) struct Behavior {
     pub(crate) incidents: Vec<(Duration, Incident)>,
     /// The period in which nodes report their status, but answer no request.
     pub(crate) stall: Range<Duration>,
+    /// The period whose requests are never answered, even when it is over.
+    pub(crate) forgetful: Range<Duration>,
     /// The node that stops reporting its status at that time, while its clients are still served.
     pub(crate) hangs_unnoticed: Option<(u16, Duration)>,
     /// Whether nodes answer no request while any link is cut.

@@ -150,6 +150,9 @@ impl World {
     /// Delivers `request` to `node`, which forwards it to its leader.
     pub(super) fn serve(&mut self, node: Node, request: &Request) -> Response {
         let failure = |reason| Response::After(Duration::ZERO, Reply::fail("UNAVAILABLE", reason));
+        if self.behavior.forgetful.contains(&self.now) {
+            return Response::After(Duration::from_secs(3600), reply(None));
+        }
         let is_stalled = self.behavior.stall.contains(&self.now)
             || self.behavior.needs_all_links && !self.cuts.is_empty();
         if is_stalled && self.behavior.guesses_empty_queue && request.takes_one() {

@@ -1,6 +1,7 @@
 //! Tests of situations that the harness's simulated cluster cannot produce.
 
 mod generated;
+mod lags;
 mod outcomes;
 
 use std::{cell::RefCell, collections::BTreeSet};
@@ -267,9 +268,10 @@ fn slow_run_keeps_time_for_its_required_episodes() {
 
 #[test]
 fn slow_theme_takes_at_most_a_quarter_of_the_run() {
-    let mut episodes = vec![episode(&[&["wait 1s"][..]; 4]); 8];
-    episodes[3] = episode(&[&["wait 3s"][..]; 9]);
-    let forecast = Forecast::new(vec![Duration::from_secs(4); 8], true);
+    let mut episodes = vec![episode(&[&["wait 1 election"][..]; 4]); 8];
+    episodes[3] = episode(&[&["wait 4 elections"][..]; 8]);
+    let estimated = episodes.iter().map(|it| (it, Duration::from_secs(2)));
+    let forecast = Forecast::new(estimated, 0, true);
 
     let (records, settings) = (RefCell::new(Vec::new()), settings());
     let mut cluster = Fake::default();
