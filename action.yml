@@ -1,11 +1,13 @@
 name: ordeal
-description: Installs ordeal, runs a fault-injection campaign, and publishes its summary and reports.
+description: Installs ordeal, runs a fault-injection test or campaign, and publishes its summary and reports.
 
 inputs:
+  target:
+    description: The target of one default run, instead of a campaign.
   campaign:
-    description: The campaign file. Without one, the action only puts ordeal on PATH.
+    description: The campaign file. Without one or a target, the action only puts ordeal on PATH.
   flags:
-    description: More flags for the campaign, separated by spaces, except --results.
+    description: More flags for the run or the campaign, separated by spaces, except --results.
   sudo:
     description: Whether to run as root, which adds power loss, file damage, packet loss and images.
     default: "true"
@@ -19,10 +21,10 @@ inputs:
 
 outputs:
   exit-code:
-    description: The campaign's exit code.
+    description: The exit code of the run or the campaign.
     value: ${{ steps.campaign.outputs.exit-code }}
   directory:
-    description: The campaign's directory.
+    description: The directory of the run or the campaign.
     value: ${{ steps.campaign.outputs.directory }}
 
 runs:
@@ -40,15 +42,16 @@ runs:
         "$GITHUB_ACTION_PATH/packaging/action/install" \
           "$GITHUB_SERVER_URL/$REPOSITORY/releases/download" "$TAG" "$RUNNER_TEMP/ordeal" "$OWN_REF"
         echo "$RUNNER_TEMP/ordeal/bin" >> "$GITHUB_PATH"
-    - name: run the campaign
+    - name: run the tests
       id: campaign
-      if: inputs.campaign != ''
+      if: inputs.campaign != '' || inputs.target != ''
       shell: bash
       env:
         INPUT_ARTIFACT: ${{ inputs.artifact }}
         INPUT_CAMPAIGN: ${{ inputs.campaign }}
         INPUT_FLAGS: ${{ inputs.flags }}
         INPUT_SUDO: ${{ inputs.sudo }}
+        INPUT_TARGET: ${{ inputs.target }}
       run: |
         "$GITHUB_ACTION_PATH/packaging/action/campaign"
     - name: upload the reports

@@ -1,7 +1,7 @@
-# Tests each pull request for five minutes, and runs a campaign in eight jobs every night; see
-# docs/tutorial/5-ci.md. Copy this file to .github/workflows/, add a nightly.toml to your
-# repository, and replace OWNER/REPOSITORY with ordeal's repository, in all three jobs. The
-# known.toml next to your target applies.
+# Tests each pull request for at most seven minutes, and runs a campaign in eight jobs every night;
+# see docs/tutorial/5-ci.md. Copy this file to .github/workflows/, add a nightly.toml to your
+# repository, and replace ./my-system with your target and OWNER/REPOSITORY with ordeal's
+# repository. The known.toml next to your target applies.
 name: ordeal
 on:
   pull_request:
@@ -18,11 +18,17 @@ jobs:
     runs-on: ubuntu-24.04
     steps:
       - uses: actions/checkout@v4
-      # Build or install your system here. The campaign runs its regressions first.
+      # Build or install your system here.
+      - uses: OWNER/REPOSITORY@v0.1.2
+        with:
+          target: ./my-system
+          flags: --jobs auto --limit 5m --stop-on-violation
+      # The campaign runs its regressions first. Remove this step if it has none.
       - uses: OWNER/REPOSITORY@v0.1.2
         with:
           campaign: nightly.toml
-          flags: --limit 5m --stop-at-first
+          flags: --limit 2m --stop-at-first
+          artifact: regressions
 
   runs:
     if: github.event_name != 'pull_request'

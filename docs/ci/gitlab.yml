@@ -1,6 +1,23 @@
-# Runs a campaign in eight jobs and merges the results. `include` this file, or copy it to
-# .gitlab-ci.yml. The image needs `ordeal` and a shell. A privileged runner adds power loss, file
-# damage, packet loss and images; see docs/unprivileged.md.
+# Gives each merge request one default run. Other pipelines run a campaign in eight jobs and merge
+# the results. `include` this file, or copy it to .gitlab-ci.yml, and set ORDEAL_TARGET to your
+# target. The image needs `ordeal` and a shell. A privileged runner adds power loss, file damage,
+# packet loss and images; see docs/unprivileged.md.
+ordeal-merge-request:
+  stage: test
+  image:
+    name: $ORDEAL_IMAGE
+    entrypoint: [""]
+  rules:
+    - if: $CI_PIPELINE_SOURCE == "merge_request_event" && $ORDEAL_TARGET
+  script:
+    - ordeal run --target "$ORDEAL_TARGET" --jobs auto --limit 5m --stop-on-violation
+  artifacts:
+    when: always
+    paths:
+      - results/runs
+    reports:
+      junit: results/runs/2*/junit.xml
+
 ordeal:
   stage: test
   image:
