@@ -181,7 +181,7 @@ impl RunPool {
         }
         if result.is_last {
             queue.pending.clear();
-            self.end(Signal::SIGINT);
+            self.ask_to_stop();
         }
     }
 
@@ -206,6 +206,14 @@ impl RunPool {
         while waitid(Id::Pid(Pid::from_raw(pid)), flags) == Err(nix::errno::Errno::EINTR) {}
         self.children.lock().remove(&pid);
         child.wait().map(Some)
+    }
+
+    /// Interrupts the running children, unless that has happened. A second signal would make them
+    /// exit without a verdict.
+    fn ask_to_stop(&self) {
+        if !self.is_ended.swap(true, Relaxed) {
+            self.end(Signal::SIGINT);
+        }
     }
 
     /// Sends `signal` to every running child.
@@ -248,9 +256,7 @@ impl RunPool {
                 Ok(signal) => self.forward(signal),
                 Err(RecvTimeoutError::Disconnected) => return,
                 Err(RecvTimeoutError::Timeout) => {
-                    if !self.has_ended() {
-                        self.end(Signal::SIGINT);
-                    }
+                    self.ask_to_stop();
                     break;
                 }
             }
@@ -327,6 +333,34 @@ mod tests {
             });
             assert_eq!((result, count.into_inner()), expected);
         }
+    }
+
+    #[test]
+    fn child_gets_one_interrupt_however_many_jobs_are_last() {
+        let directory = tempfile::tempdir().unwrap();
+        let (ready, signals) = (directory.path().join("ready"), directory.path().join("log"));
+        let script =
+            "trap 'echo INT >>log' INT; touch ready; until [ -e done ]; do sleep 0.01; done";
+        let await_file = |path: &std::path::Path| {
+            while !path.exists() {
+                thread::sleep(Duration::from_millis(5));
+            }
+        };
+
+        let pool = RunPool::new(None);
+        thread::scope(|scope| {
+            let mut child = Command::new("sh");
+            child.args(["-c", script]).current_dir(directory.path());
+            let pool = &pool;
+            scope.spawn(move || pool.run(&mut child).unwrap());
+
+            await_file(&ready);
+            pool.ask_to_stop();
+            await_file(&signals);
+            pool.ask_to_stop();
+            std::fs::write(directory.path().join("done"), "").unwrap();
+        });
+        assert_eq!(std::fs::read_to_string(signals).unwrap(), "INT\n");
     }
 
     #[test]

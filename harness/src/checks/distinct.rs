@@ -111,7 +111,14 @@ pub(crate) fn identify_findings(
     let are_all_known = known_count > 0 && known_count == findings.len();
     findings.truncate(FINDINGS_MAX);
     verdict.findings = findings;
-    verdict.with_known = are_all_known.then(|| status_with_known(verdict, evidence));
+    verdict.with_known = are_all_known.then(|| status_with_known(verdict, has_begun(evidence)));
+}
+
+/// Returns true if the run got as far as its faults.
+fn has_begun(evidence: &Evidence) -> bool {
+    let mut faults = evidence.record.faults.iter();
+    evidence.plan.possible_faults().faults.is_empty()
+        || faults.any(|fault| fault.effect.is_installed())
 }
 
 /// Returns the violations of `verdict` that no entry of `known` covers.
@@ -186,7 +193,7 @@ fn covering_entries<'a>(
 /// outage explains all of them, since it stops clients and ends episodes, but only if the run got
 /// as far as its faults. Nothing explains a run that was cut short with too few rounds or
 /// operations, or that lacks a required failover.
-fn status_with_known(verdict: &Verdict, evidence: &Evidence) -> WithKnown {
+pub(super) fn status_with_known(verdict: &Verdict, has_begun: bool) -> WithKnown {
     let axes = [&verdict.consistency, &verdict.durability, &verdict.progress];
     let mut checks = axes.into_iter().flat_map(|axis| &axis.findings);
     let has_finding = |check: &Finding| {
@@ -199,9 +206,6 @@ fn status_with_known(verdict: &Verdict, evidence: &Evidence) -> WithKnown {
     let is_decided = verdict.coverage.validity == Validity::Valid
         && checks.all(|check| check.validity != Validity::Unknown || has_finding(check));
 
-    let faults = &evidence.record.faults;
-    let has_begun = evidence.plan.possible_faults().faults.is_empty()
-        || faults.iter().any(|fault| fault.effect.is_installed());
     let lacks_minimum = [Check::CutShort, Check::Failover].into_iter().any(|check| {
         let finding = verdict.coverage.finding(check);
         finding.is_some_and(|finding| finding.validity != Validity::Valid)

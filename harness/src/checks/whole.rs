@@ -6,6 +6,8 @@
 
 mod coverage;
 
+use super::distinct::status_with_known;
+use crate::finding::check::Check;
 use crate::finding::facts::{AppliedExcuse, Outcomes};
 use crate::plan::Plan;
 use crate::verdict::{AxisVerdict, ClusterResult, Exit, Verdict, WithKnown};
@@ -190,8 +192,16 @@ fn with_known(whole: &Verdict, all: &[&Cluster]) -> Option<WithKnown> {
     }
 
     let is_covered = whole.coverage.validity == Validity::Valid;
+    let faults = whole.coverage.finding(Check::Faults);
+    let has_begun = faults.is_some_and(|finding| finding.validity == Validity::Valid);
     let passes = |verdict: &Verdict| match verdict.with_known {
-        Some(status) => status == WithKnown::Passed,
+        Some(WithKnown::Passed) => true,
+        // The other clusters may make up for its coverage.
+        Some(_) => {
+            let mut covered = verdict.clone();
+            covered.coverage = whole.coverage.clone();
+            status_with_known(&covered, has_begun) == WithKnown::Passed
+        }
         None => verdict.status() == Exit::Valid || (is_covered && is_decided(verdict)),
     };
     Some(if verdicts().all(passes) {

@@ -4,7 +4,7 @@ use crate::config::unreadable::with_fix;
 use crate::evidence::{is_finished, run_candidates};
 use crate::failure::Failure;
 use crate::output::printable;
-use crate::store::confined;
+use crate::store::{clusters, confined};
 use crate::verdict::Exit;
 use ordeal_checker::format::{EventReader, Format};
 use std::fs::{self, File};
@@ -45,14 +45,25 @@ pub(super) fn history_in(path: &Path) -> Result<PathBuf, Failure> {
     if let Some(name) = found.as_ref().and_then(|file| file.strip_prefix(path).ok()) {
         confined::inside(path, name)?;
     }
-    found.ok_or_else(|| {
+    found.ok_or_else(|| Failure::in_file(path, advice_without_history(&directories)))
+}
+
+/// Returns the error message for a path that stands for `directories`, which have no history.
+fn advice_without_history(directories: &[PathBuf]) -> String {
+    let of_clusters = directories.iter().flat_map(|it| clusters::unmoved_runs(it));
+    let paths = Vec::from_iter(of_clusters.map(|run| printable::path(&run).to_string()));
+    if paths.is_empty() {
         let names = HISTORIES.join(", ");
-        let message = format!(
+        return format!(
             "no history in this directory (expected one of: {names}); pass a run directory or a \
              history file"
         );
-        Failure::in_file(path, message)
-    })
+    }
+    format!(
+        "this run on several clusters is still in progress or was killed; pass the directory of \
+         one cluster: {}",
+        paths.join(", ")
+    )
 }
 
 /// Returns the `history.txt` beside `history`, if that was found in the directory `argument`.

@@ -63,6 +63,9 @@ pub(crate) struct RunRecord {
     /// The number of state digests that were compared with another node's.
     #[serde(default)]
     pub(crate) digests_compared: u64,
+    /// Whether a node has shown that it received a snapshot.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_snapshot_transfer: bool,
     /// The node processes that exited without being stopped by the harness.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) deaths: Vec<NodeDeath>,

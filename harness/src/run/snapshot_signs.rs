@@ -95,6 +95,10 @@ impl SnapshotSigns {
         state.is_visible.then_some(count)
     }
 
+    pub(super) fn has_any_node_received(&self) -> bool {
+        self.0.lock().nodes.values().any(|signs| signs.received > 0)
+    }
+
     /// Returns the lowest index in the log of `node`, if its protocol events have shown it.
     pub(super) fn log_start(&self, node: Node) -> Option<u64> {
         let compacted = self.0.lock().nodes.get(&node)?.compacted?;

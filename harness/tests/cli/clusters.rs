@@ -13,6 +13,7 @@ tests! {
     clusters_have_one_display_and_the_coverage_of_the_whole,
     violation_of_any_cluster_decides_and_can_be_replayed,
     accepting_a_run_covers_the_findings_of_all_its_clusters,
+    known_finding_of_a_cluster_that_tested_little_is_judged_by_the_whole,
     limit_names_the_share_of_the_whole,
     cluster_without_a_verdict_fails_the_run,
     plan_without_episodes_needs_no_clusters,
@@ -119,6 +120,23 @@ fn accepting_a_run_covers_the_findings_of_all_its_clusters() {
     );
 }
 
+fn known_finding_of_a_cluster_that_tested_little_is_judged_by_the_whole() {
+    let results = prepared(&[NO_FSYNC], &["power-loss all"]);
+    results.simulated(RUN, 1);
+    results.exits("accept runs/latest --reason known", 0);
+
+    // Each cluster finishes two rounds before the limit ends its long episode.
+    let nap = "[[episode]]\ntheme = 'nap'\nround = [{ steps = ['inject pause n1', 'wait 9m'] }]\n";
+    let short = plan(CLIENTS, &["power-loss all", "pause n1"]);
+    results.write("plan.toml", format!("{short}{nap}{nap}"));
+    let run = |rounds: u32, exit| {
+        let flags = format!("--jobs 2 --limit 40s --min-rounds {rounds}");
+        results.simulated(&format!("{RUN} {flags}"), exit)
+    };
+    assert_contains(&stdout(&run(4, 0)), &["KNOWN"]);
+    assert_contains(&stdout(&run(9, 2)), &["UNDECIDED"]);
+}
+
 fn limit_names_the_share_of_the_whole() {
     let results = Results::new();
     let flags = "--target simulated --results . --rate 40 --concurrency 5 --seed 1";
@@ -192,6 +210,8 @@ fn signals_leave_no_cluster_behind() {
         } else {
             let data = results.latest("clusters/2/runs/latest/nodes/n1/data");
             assert!(data.exists());
+            let unfinished = results.exits("check runs/latest", 64);
+            assert_error(&unfinished, 64, &["was killed", "clusters/2/runs/"]);
             results.exits("clean --results .", 0);
             assert!(!data.exists());
         }

@@ -40,7 +40,7 @@ pub(in crate::checks) fn unreached(evidence: &Evidence) -> Vec<Unreached> {
     let is_replicated_log =
         plan.cluster.topology().has_leader && !plan.cluster.data_groups_with_failover().is_empty();
     if is_replicated_log || lags.clone().any(is_sign) {
-        if !rounds.iter().any(Round::has_snapshot) {
+        if !record.has_snapshot_transfer && !rounds.iter().any(Round::has_snapshot) {
             let longest_lag = lags.max_by_key(|lag| lag.writes);
             unreached.push(Unreached::Snapshot { longest_lag });
         }

@@ -7,7 +7,7 @@ use crate::external::UndoLog;
 use crate::output::console::print_error_line;
 use crate::output::printable;
 use crate::output::shell::quoted_path;
-use crate::store::{RunProcesses, files, link_latest, lock_directory, size};
+use crate::store::{RunProcesses, clusters, files, link_latest, lock_directory, size};
 use ordeal_checker::render::counted;
 use ordeal_checker::verdict::Validity;
 use serde::Deserialize;
@@ -115,6 +115,14 @@ fn state(run: &Path) -> RunState {
         print_error_line(format_args!("kept until `ordeal heal {run}` has run"));
         return RunState::Running;
     }
+
+    // A run that was killed has no verdict of the whole, but some of its clusters may have one.
+    let of_clusters = clusters::unmoved_runs(run).into_iter();
+    let mut states = of_clusters.map(|cluster| state(&cluster));
+    if let Some(state) = states.find(|state| *state != RunState::Finished) {
+        return state;
+    }
+
     let path = run.join("verdict.json");
     match path.symlink_metadata() {
         // A run that was killed has no verdict, and may be removed. A run that finished without one
@@ -212,6 +220,20 @@ mod tests {
         assert_eq!(state_with("verdict.json", &invalid), Violated);
         fs::remove_file(run.path().join("verdict.json")).unwrap();
         assert_eq!(state_with("course.json", "{}"), Violated);
+    }
+
+    #[test]
+    fn killed_run_is_kept_for_the_violation_of_a_cluster() {
+        let run = tempfile::tempdir().unwrap();
+        let runs = run.path().join("clusters/2/runs");
+        fs::create_dir_all(runs.join("first")).unwrap();
+        symlink("first", runs.join("latest")).unwrap();
+        assert_eq!(state(run.path()), Finished);
+
+        let verdict = r#"{"consistency": {"validity": "invalid"},
+            "durability": {"validity": "valid"}, "progress": {"validity": "valid"}}"#;
+        fs::write(runs.join("first/verdict.json"), verdict).unwrap();
+        assert_eq!(state(run.path()), Violated);
     }
 
     #[test]

@@ -45,7 +45,7 @@ pub(super) fn count(jobs: Jobs, plan: &Plan, targets: &Targets) -> Result<u16, F
         Some("an external target is only one cluster; remove --jobs")
     } else if plan.faults.episodes().is_empty() {
         Some(
-            "this run's faults are not episodes; use themes or the default --nemesis, or add \
+            "this run's faults are not episodes; set --nemesis to `mixed` or to themes, or add \
              --runs N to run several seeds at once",
         )
     } else {
@@ -108,12 +108,18 @@ impl ClusterRun<'_> {
                 return Err(failure);
             }
             failure.report();
-        } else if finished.len() < self.count.into() && !finished.iter().any(is_violated) {
+        } else if finished.len() < self.count.into() {
             let exit = pool.signal().map_or(Exit::Harness, Exit::Interrupted);
-            return Err(Failure::new(
-                exit,
-                "a cluster ended before it had a verdict",
-            ));
+            let message = format!(
+                "only {} of {} clusters have a verdict, because the others were stopped too early",
+                finished.len(),
+                self.count
+            );
+            let failure = Failure::new(exit, message);
+            if !finished.iter().any(is_violated) {
+                return Err(failure);
+            }
+            failure.report();
         }
 
         let exit = self.conclude(&directory, finished)?;

@@ -48,6 +48,7 @@ impl Monitors {
         record.facts.extend(deployed.irregularity());
         record.denials = deployed.denials();
         record.facts.extend(cluster.stepped_back.fact());
+        record.has_snapshot_transfer = cluster.snapshots.has_any_node_received();
         let disks = deployed.disks.as_ref();
         let crash_points = disks.and_then(|disks| disks.crash_points());
         record.crash_points = crash_points.map(|points| points.seen()).unwrap_or_default();

@@ -163,11 +163,11 @@ impl State {
 
         let name = self.directory.name();
         let results = printable::path(self.directory.path());
-        let count = self.clusters.len();
+        let (count, episodes) = (self.clusters.len(), self.episodes);
         self.bar.suspend(|| {
             print_error_line(format_args!(
-                "{notes}ordeal {name}\n{header}  clusters  {count}, which share the episodes\n  \
-                 results   {results}\n"
+                "{notes}ordeal {name}\n{header}  clusters  {count}, which play the rounds as {episodes} \
+                 episodes\n  results   {results}\n"
             ));
         });
         self.shown_at = self.clock.elapsed();
