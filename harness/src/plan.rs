@@ -79,7 +79,7 @@ pub(crate) use phases::ClosingSteps;
 pub(crate) use resolved::ResolvedPlan;
 pub(crate) use session::{Journal, SessionPlanner, session};
 pub(crate) use stored::{PlanFile, read_backend_choices, read_stored};
-pub(crate) use themes::{THEMES, built_in_themes};
+pub(crate) use themes::{OPTIONAL_THEMES, THEMES, built_in_themes};
 pub(crate) use validation::{can_be_run, validate};
 pub(crate) use variants::Variants;
 pub(crate) use worker::{PlannedWorkers, Worker};

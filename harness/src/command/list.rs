@@ -53,10 +53,12 @@ fn all(targets: &Targets) -> String {
 
     let nemeses = Nemesis::ALL.map(|nemesis| (nemesis.name(), nemesis.description()));
     out += &section("nemeses", nemeses.into_iter().chain(built_in_summaries()));
-    let themes = plan::built_in_themes()
+    let (optional, default): (Vec<_>, Vec<_>) = plan::built_in_themes()
         .into_iter()
-        .map(|theme| (theme.name, theme.summary));
-    out += &section("themes (`ordeal list NAME` prints one)", themes);
+        .map(|theme| (theme.name, theme.summary))
+        .partition(|(name, _)| plan::OPTIONAL_THEMES.contains(&name.as_str()));
+    out += &section("themes (`ordeal list NAME` prints one)", default);
+    out += &section("themes that run only if --nemesis names them", optional);
     out += &section("scenarios", plan::summaries());
 
     for target in targets.iter() {

@@ -100,7 +100,7 @@ impl Progress {
         }
     }
 
-    /// Calls `work`, and meanwhile shows the current activity of the run whenever it has been silent.
+    /// Calls `work`, and meanwhile shows the run's current activity whenever it has been silent.
     pub(crate) fn with_signs_of_life<T>(&self, work: impl FnOnce() -> T) -> T {
         let (working, finished) = channel::<()>();
         let result = std::thread::scope(|scope| {

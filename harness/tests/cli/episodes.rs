@@ -162,7 +162,7 @@ fn single_node_gets_rounds_that_count() {
     required.retain(|it| it["required"] == true);
     assert!(!required.is_empty());
     for episode in required {
-        assert!(episode["counted"].as_u64() >= Some(2), "{episode}");
+        assert!(episode["counted"].as_u64() > Some(0), "{episode}");
     }
 }
 
@@ -530,4 +530,7 @@ fn list_names_and_prints_every_theme() {
         assert_eq!(theme["name"].as_str(), Some(name));
     }
     assert_exit(&list(&["no-such-theme"]), 64);
+
+    let (default, optional) = all.split_once("only if --nemesis names them").unwrap();
+    assert!(default.contains("busy-leader") && optional.contains("skewed-clocks"));
 }

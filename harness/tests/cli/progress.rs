@@ -2,7 +2,7 @@
 
 use crate::script::{assert_contains, assert_exit};
 use crate::simulation::{Behavior, NO_FSYNC, simulated};
-use crate::{Array, Results, stderr, stdout, words};
+use crate::{Array, Results, read, stderr, stdout, words};
 use serde_json::json;
 use std::time::Duration;
 
@@ -11,6 +11,7 @@ tests! {
     run_is_never_silent_for_long,
     every_workload_meets_an_episode_that_prefers_one,
     default_run_names_the_situations_that_it_has_missed,
+    snapshot_without_a_lag_counts_as_tested,
     hung_request_leaves_a_limited_run_its_recovery,
 }
 
@@ -125,6 +126,26 @@ fn default_run_names_the_situations_that_it_has_missed() {
         missed("'inject disk n1: write-error as error', 'await error', 'heal all', 'wait ok 3'");
     assert!(!types.contains(&json!("disk_error")), "{printed}");
     assert!(!printed.contains("snapshot-installed"), "{printed}");
+}
+
+fn snapshot_without_a_lag_counts_as_tested() {
+    let has_missed_snapshot = |pattern: &str| {
+        let results = Results::new();
+        results.build_kv(&[]);
+        let target = read(results.at("kv/target.toml"));
+        let logs = format!("[logs]\nevents = {{ snapshot-installed = '{pattern}' }}\n");
+        results.write("kv/target.toml", target + &logs);
+        let steps = "'inject kill n2', 'heal all', 'wait ok 9'";
+        let plan = format!("{CLIENTS}workload = 'set'\n{}", episode("mine", steps));
+        results.write("plan.toml", plan);
+
+        results.simulated("run plan.toml --target ./kv --results . --yes", 0);
+        let situations = results.verdict()["not_exercised"]["situations"].clone();
+        situations.items().iter().any(|it| it["type"] == "snapshot")
+    };
+
+    assert!(has_missed_snapshot("a line that no node prints"));
+    assert!(!has_missed_snapshot("wrote entry"));
 }
 
 fn hung_request_leaves_a_limited_run_its_recovery() {

@@ -1,8 +1,8 @@
 //! Combines the choices of a round, so that an episode has every pair of their alternatives.
 //!
-//! Suppose that a round chooses one of four conditions, one of four faults and one of three sequels.
-//! That gives 48 combinations, but 16 rounds suffice for each condition to meet each fault and each
-//! sequel, and for each fault to meet each sequel. Other seeds then play other combinations.
+//! Suppose that a round chooses one of four conditions, one of four faults and one of three
+//! sequels. That gives 48 combinations, but 16 rounds suffice for each condition to meet each fault
+//! and each sequel, and for each fault to meet each sequel. Other seeds play other combinations.
 
 use std::collections::BTreeSet;
 

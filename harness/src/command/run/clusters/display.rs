@@ -166,8 +166,8 @@ impl State {
         let (count, episodes) = (self.clusters.len(), self.episodes);
         self.bar.suspend(|| {
             print_error_line(format_args!(
-                "{notes}ordeal {name}\n{header}  clusters  {count}, which play the rounds as {episodes} \
-                 episodes\n  results   {results}\n"
+                "{notes}ordeal {name}\n{header}  clusters  {count}, which play the rounds as \
+                 {episodes} episodes\n  results   {results}\n"
             ));
         });
         self.shown_at = self.clock.elapsed();
