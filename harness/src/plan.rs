@@ -308,12 +308,13 @@ impl Plan {
     ///
     /// An episode plays one theme, which is a dangerous situation, for several rounds. In a default
     /// run (nemesis `mixed`) with enough themes, each episode has a share of the time, and skips
-    /// its remaining rounds if it is too slow. No other run has such shares.
-    pub(crate) fn forecast(&self) -> Forecast {
+    /// its remaining rounds if it is too slow. No other run has such shares. If several `clusters`
+    /// share the run, this plan is that of one of them.
+    pub(crate) fn forecast(&self, clusters: u16) -> Forecast {
         let episodes = self.faults.episodes();
         let themes = BTreeSet::from_iter(episodes.iter().map(|episode| &episode.theme));
-        let has_shares =
-            self.injection.nemesis == Nemesis::Mixed && themes.len() >= SHARING_THEMES_MIN;
+        let has_enough_themes = themes.len() * usize::from(clusters) >= SHARING_THEMES_MIN;
+        let has_shares = self.injection.nemesis == Nemesis::Mixed && has_enough_themes;
 
         let estimates = episodes
             .chunks(1)
@@ -326,13 +327,14 @@ impl Plan {
         };
         let ending_steps = elections * STEPS_PER_CLOSING_ELECTION;
         Forecast::new(episodes.iter().zip(estimates), ending_steps, has_shares)
+            .among_clusters(clusters)
     }
 
     /// Returns the time that all episodes need at the pace of those that were `played`, including
     /// the rounds that they may add.
     pub(crate) fn episode_time(&self, played: &[EpisodeRecord]) -> Duration {
         let episodes = self.faults.episodes();
-        let mut forecast = self.forecast();
+        let mut forecast = self.forecast(1);
         for record in played.iter().filter(|record| record.halt.is_none()) {
             if let Some(episode) = episodes.get(record.number.wrapping_sub(1)) {
                 forecast.note(episode, record);

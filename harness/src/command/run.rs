@@ -256,7 +256,7 @@ impl<'a> RunCommand<'a> {
         setting.known = known;
         setting.interaction = interaction;
         match args.cluster {
-            Some(cluster) => take_share(cluster, &mut resolved, &setting)?,
+            Some(cluster) => take_share(cluster, &mut resolved, &mut setting)?,
             None => print_error_line(header(&resolved, &setting)),
         }
         self.run_and_conclude(resolved, &setting)
@@ -365,7 +365,7 @@ fn describe(plan: &ResolvedPlan, setting: &RunSetting) -> String {
 fn take_share(
     cluster: Shard,
     resolved: &mut ResolvedPlan,
-    setting: &RunSetting,
+    setting: &mut RunSetting,
 ) -> Result<(), Failure> {
     let header = describe(resolved, setting);
     let directory = &setting.directory;
@@ -376,6 +376,7 @@ fn take_share(
     let episodes = generator.keep_share(index, count)?;
     directory.write("plan.toml", resolved.to_toml().as_bytes())?;
 
+    setting.clusters = count;
     setting
         .progress
         .relay(&Update::Started { header, episodes });

@@ -127,6 +127,7 @@ pub(super) fn set_up(
         limit: options
             .limit
             .map(|total| Limit::new(total, recovery_bound, needs_convergence)),
+        clusters: 1,
         rerun: Rerun::default(),
         is_verbose: false,
         interaction: None,

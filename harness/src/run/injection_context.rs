@@ -27,6 +27,8 @@ pub(super) struct InjectionContext {
     pub(super) plan: Plan,
     /// The time that the run's limit leaves, if it has one.
     pub(super) time_for_faults: Option<Duration>,
+    /// The number of clusters that share the run, including this one.
+    pub(super) clusters: u16,
     pub(super) backends: FaultBackends,
     pub(super) nodes: Arc<Nodes>,
     pub(super) cluster: Arc<ClusterView>,

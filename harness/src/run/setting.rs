@@ -53,6 +53,8 @@ pub(crate) struct RunSetting {
     pub(crate) known: Vec<KnownEntry>,
     /// The time limit on the whole run.
     pub(crate) limit: Option<Limit>,
+    /// The number of clusters that share the run, including this one.
+    pub(crate) clusters: u16,
     /// The command line that repeats the run.
     pub(crate) rerun: Rerun,
     /// Whether the log has a line for each fault of an episode.

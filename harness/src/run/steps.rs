@@ -62,7 +62,7 @@ impl StepRunner<'_> {
                 plan.faults.episodes(),
                 passes,
                 cutoff,
-                plan.forecast(),
+                plan.forecast(self.context.clusters),
                 self,
             );
             run_session(

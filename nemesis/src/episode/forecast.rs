@@ -20,6 +20,8 @@ pub struct Forecast {
     ending: Work,
     /// Whether each episode is limited to a share of the run, and skips its rounds beyond that.
     has_shares: bool,
+    /// The number of further clusters that play the run's other episodes, each about as many.
+    other_clusters: u32,
     /// The work of the rounds that have been played.
     done: Work,
     /// The time that they took.
@@ -52,6 +54,15 @@ impl Forecast {
         }
     }
 
+    /// Returns the forecast for one of `count` clusters that share a run.
+    #[must_use]
+    pub fn among_clusters(self, count: u16) -> Self {
+        Self {
+            other_clusters: count.saturating_sub(1).into(),
+            ..self
+        }
+    }
+
     /// Takes the `record` of an `episode` that has been played.
     pub fn note(&mut self, episode: &Episode, record: &EpisodeRecord) {
         let played = Work::of_beginning(episode, record.rounds.len().max(1));
@@ -76,9 +87,10 @@ impl Forecast {
     pub(super) fn allowance(&self, index: usize) -> Option<Duration> {
         let episode = self.episodes.get(index)?;
         let own = episode.estimate.max(self.expected(episode));
-        let others = self.measured + self.time_after(index);
-        self.has_shares
-            .then(|| others.div_f64(OTHERS_PER_EPISODE).max(own))
+        let others_here = self.measured + self.time_after(index);
+        let elsewhere = (others_here + self.expected(episode)) * self.other_clusters;
+        let share = (others_here + elsewhere).div_f64(OTHERS_PER_EPISODE);
+        self.has_shares.then(|| share.max(own))
     }
 
     fn expected(&self, episode: &PlannedEpisode) -> Duration {
@@ -121,5 +133,17 @@ mod tests {
             assert_eq!(forecast.time_after(0), seconds(left));
             assert_eq!(forecast.allowance(1).unwrap().as_secs(), allowance);
         }
+    }
+
+    #[test]
+    fn episode_has_the_same_share_on_several_clusters() {
+        let episode = Episode::default();
+        let allowance = |clusters: u16| {
+            let count = usize::from(12 / clusters);
+            let episodes = vec![(&episode, Duration::from_secs(10)); count];
+            let forecast = Forecast::new(episodes.into_iter(), 0, true);
+            forecast.among_clusters(clusters).allowance(0).unwrap()
+        };
+        assert_eq!([1, 2, 4].map(|it| allowance(it).as_secs()), [31; 3]);
     }
 }
