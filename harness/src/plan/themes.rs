@@ -38,9 +38,8 @@ pub(crate) const THEMES: &[(&str, &str)] = embedded![
     "damaged-log",
 ];
 
-/// The themes that run only by their name, because `busy-leader` and `lagging-node` cover them.
-pub(crate) const OPTIONAL_THEMES: [&str; 3] =
-    ["late-messages", "returning-leader", "skewed-clocks"];
+/// The themes that run only by their name, because `busy-leader` covers them.
+pub(crate) const OPTIONAL_THEMES: [&str; 2] = ["late-messages", "skewed-clocks"];
 
 /// Returns the built-in themes, in the order of [`THEMES`].
 pub(crate) fn built_in_themes() -> Vec<Theme> {
