@@ -140,7 +140,7 @@ fn known_finding_of_a_cluster_that_tested_little_is_judged_by_the_whole() {
 fn limit_names_the_share_of_the_whole() {
     let results = Results::new();
     let flags = "--target simulated --results . --rate 40 --concurrency 5 --seed 1";
-    let output = results.simulated(&format!("run {flags} --limit 12s --jobs 3"), 0);
+    let output = results.simulated(&format!("run {flags} --limit 25s --jobs 3"), 0);
 
     let coverage = results.finding("episodes");
     let episodes = coverage["details"]["episodes"].items();
