@@ -38,8 +38,10 @@ pub(super) struct Experience {
 impl Experience {
     /// Returns the method of the attempt that follows one with the method `last`.
     pub(super) fn choose_method(&self, has_command: bool, last: Option<Method>) -> Method {
-        // A command that has never worked gets only the first attempt of each election.
-        if has_command && (self.has_command_worked || last.is_none()) {
+        // Until a command has worked, it takes turns with the other methods. One attempt shows
+        // little: a busy node may have missed the command, or may not have needed it.
+        let is_turn_of_command = matches!(last, None | Some(Method::PauseVoters));
+        if has_command && (self.has_command_worked || is_turn_of_command) {
             return Method::Command;
         }
 
@@ -107,23 +109,28 @@ mod tests {
     }
 
     #[test]
-    fn command_that_never_succeeded_yields_to_steering_from_outside() {
+    fn command_that_never_succeeded_takes_turns_with_steering_from_outside() {
         let attempts = |has_command_worked| {
             let experience = Experience {
                 has_command_worked,
                 ..Experience::default()
             };
             let mut last = None;
-            [(); 3].map(|()| {
+            [(); 4].map(|()| {
                 let method = experience.choose_method(true, last);
                 last = Some(method);
                 method
             })
         };
-        assert_eq!(attempts(true), [Method::Command; 3]);
+        assert_eq!(attempts(true), [Method::Command; 4]);
         assert_eq!(
             attempts(false),
-            [Method::Command, Method::Wait, Method::PauseVoters]
+            [
+                Method::Command,
+                Method::Wait,
+                Method::PauseVoters,
+                Method::Command
+            ]
         );
     }
 }
