@@ -12,6 +12,9 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
+/// The most by which a timeout is stretched, so that a request that hangs still ends.
+const SLOWDOWN_MAX: f64 = 10.0;
+
 /// The run's clock, discounted by the measured load. Clones share the measurements.
 #[derive(Clone)]
 pub(super) struct LoadAwareClock {
@@ -34,6 +37,12 @@ impl LoadAwareClock {
     pub(super) fn is_overdue(&self, start: Instant, limit: Duration) -> bool {
         let start_ns = self.now_ns().saturating_sub(nanos(start.elapsed()));
         Deadline::new(start_ns, limit).has_passed(self)
+    }
+
+    /// Returns the real time in which the cluster can work for `limit`, at the recent load. This
+    /// is the timeout for a client, which cannot follow this clock.
+    pub(super) fn stretch(&self, limit: Duration) -> Duration {
+        stretched(&self.load.lock(), limit, self.real.now())
     }
 
     /// Lets the clock advance by at most `length` until the next call. After the whole harness was
@@ -67,10 +76,34 @@ fn worked(load: &MachineLoad, start: Time, now: Time, timer_due: Option<Time>) -
     load.worked(start, timer_due.map_or(now, |due| due.min(now)))
 }
 
+/// Returns `limit`, multiplied by the factor by which the period of that length before `now` was
+/// slowed down.
+fn stretched(load: &MachineLoad, limit: Duration, now: Time) -> Duration {
+    let start = Time(now.0.saturating_sub(nanos(limit)));
+    let period = Duration::from_nanos(now.0 - start.0);
+    let slowdown = period.div_duration_f64(load.worked(start, now));
+    if slowdown.is_nan() {
+        return limit; // No time has passed yet.
+    }
+    limit.mul_f64(slowdown.clamp(1.0, SLOWDOWN_MAX))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::tests::MS;
+
+    #[test]
+    fn timeout_grows_with_the_time_that_was_lost_recently() {
+        let seconds = Duration::from_secs;
+        let mut load = MachineLoad::default();
+        load.record_delay(Time(10_000 * MS), seconds(3));
+
+        for (now_ms, timeout) in [(0, 4), (9000, 4), (14_000, 16), (60_000, 4)] {
+            let actual = stretched(&load, seconds(4), Time(now_ms * MS));
+            assert_eq!(actual.as_secs(), timeout, "at {now_ms} ms");
+        }
+    }
 
     #[test]
     fn suspension_counts_toward_no_deadline_before_it_is_recorded() {

@@ -113,10 +113,10 @@ async fn test_declared(
     report: Report<'_>,
 ) -> Result<(), RunError> {
     runner.await_members().await?;
-    let faults = runner.inject_without_workers().await?;
-    runner.deployed().nodes.tasks.error.check()?;
-    for fault in &faults {
-        report(declared::result(fault));
+    for planned in declared::one_at_a_time(plan.faults.scheduled()) {
+        let fault = runner.inject_alone(planned).await?;
+        runner.deployed().nodes.tasks.error.check()?;
+        report(declared::result(&fault));
     }
 
     // Wait until all nodes serve again, so that the last one to be restarted has written the

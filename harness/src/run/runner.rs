@@ -52,11 +52,10 @@ use launch::{Launched, launch};
 use main_phase::MainPhase;
 use monitors::Monitors;
 use ordeal_nemesis::injector::Stop;
-use ordeal_nemesis::internal::FaultReport;
+use ordeal_nemesis::internal::{FaultReport, ScheduledFault};
 use probers::Probers;
 use recovery::{Recovery, RecoveryRecord};
 use startup::Startup;
-use std::sync::Arc;
 use std::time::Duration;
 use test_commands::TestCommands;
 use warm_up::WarmUp;
@@ -304,10 +303,12 @@ impl<'a> Runner<'a> {
         startup::check_no_exit(&self.run)
     }
 
-    /// Injects the plan's faults without any workers, and returns their outcomes.
-    pub(super) async fn inject_without_workers(&self) -> Result<Vec<FaultReport>, RunError> {
-        let injection = self.injector.start_main(&self.run, Arc::default())?;
-        Ok(injection.finish().await?.records)
+    /// Injects `planned` without any workers, and waits until it has been healed.
+    pub(super) async fn inject_alone(
+        &self,
+        planned: ScheduledFault,
+    ) -> Result<FaultReport, RunError> {
+        self.injector.inject_alone(&self.run, planned).await
     }
 
     /// Stops every process and returns the plan and the run record. Waits for outstanding responses

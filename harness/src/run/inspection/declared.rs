@@ -4,7 +4,7 @@
 use super::result::InspectionResult;
 use crate::plan::{Faults, Plan};
 use crate::target::parts::Status;
-use ordeal_nemesis::internal::{FaultEffect, FaultReport};
+use ordeal_nemesis::internal::{FaultEffect, FaultReport, ScheduledFault};
 use ordeal_nemesis::planner::internal::{Burst, declared_bursts, sequence};
 
 /// The longest time that the faults may take, in milliseconds.
@@ -40,6 +40,21 @@ pub(crate) fn schedule_declared(plan: &mut Plan) {
 
     plan.faults = Faults::Schedule(sequence(bursts, TIME_MS));
     plan.phases.time = crate::config::span::Span::from_millis(TIME_MS);
+}
+
+/// Returns each of `faults` with its start counted from the end of the previous one. A command may
+/// take much longer than planned, and the next one would then test their combination.
+pub(super) fn one_at_a_time(faults: &[ScheduledFault]) -> Vec<ScheduledFault> {
+    let mut previous_end_ms = 0;
+    let mut separate = Vec::new();
+    for fault in faults {
+        separate.push(ScheduledFault {
+            at_ms: fault.at_ms.saturating_sub(previous_end_ms),
+            ..fault.clone()
+        });
+        previous_end_ms = fault.at_ms + fault.for_ms;
+    }
+    separate
 }
 
 /// Returns the test result of a fault that [`schedule_declared`] has planned.

@@ -7,11 +7,14 @@ use crate::target::{Client, Reply, RequestContext};
 use ordeal_checker::history::Outcome;
 use ordeal_nemesis::Node;
 use ordeal_workloads::Request;
+use std::time::Duration;
 
 /// A client of one node.
 pub(super) struct Session<'a> {
     subject: &'a Subject<'a>,
     client: Box<dyn Client>,
+    /// The timeout that the client was given.
+    timeout: Duration,
 }
 
 impl<'a> Session<'a> {
@@ -21,14 +24,18 @@ impl<'a> Session<'a> {
     /// If it cannot be created, or an earlier client has violated the protocol.
     pub(super) async fn open(subject: &'a Subject<'a>, node: Node) -> Result<Self, RunError> {
         let target = &subject.setting.parts.target;
-        let client = target.connect(subject.address(node), subject.timeout());
-        let client = client.await?;
-        Ok(Session { subject, client })
+        let timeout = subject.timeout();
+        let client = target.connect(subject.address(node), timeout).await?;
+        Ok(Session {
+            subject,
+            client,
+            timeout,
+        })
     }
 
     pub(super) async fn send(&mut self, request: &Request, context: RequestContext) -> Reply {
         self.client.set_context(context);
-        invoke_within(&mut *self.client, request, self.subject.timeout()).await
+        invoke_within(&mut *self.client, request, self.timeout).await
     }
 
     /// Sends a write that changes nothing that other tests read. Returns the client's error if it

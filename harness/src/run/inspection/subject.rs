@@ -96,9 +96,10 @@ impl<'a> Subject<'a> {
         self.setting.parts.target.times()
     }
 
-    /// Returns the timeout of a request.
+    /// Returns the timeout of a request. A busy machine extends it.
     pub(super) fn timeout(&self) -> Duration {
-        TIMEOUT_MIN.max(self.plan.clients.op_timeout.0)
+        self.clock
+            .stretch(TIMEOUT_MIN.max(self.plan.clients.op_timeout.0))
     }
 
     /// Returns a number that makes a write unique.

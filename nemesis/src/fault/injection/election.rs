@@ -94,7 +94,8 @@ impl<'a> Election<'a> {
 /// Returns true once a node that is not `affected` has become the leader, or false after the leader
 /// timeout or a stop.
 fn await_new_leader(context: FaultContext<'_>, old_leaders: &[Node], affected: &[Node]) -> bool {
-    let until = Instant::now() + context.driver.timeouts.leader;
+    let driver = context.driver;
+    let deadline = driver.deadline(Instant::now(), driver.timeouts.leader);
     // A node that claimed leadership before the fault may be repeating a stale claim. It counts as
     // a new leader only if it stops claiming leadership and then claims it again.
     let mut stale = old_leaders.to_vec();
@@ -106,7 +107,7 @@ fn await_new_leader(context: FaultContext<'_>, old_leaders: &[Node], affected: &
             return true;
         }
 
-        if Instant::now() >= until {
+        if deadline.has_passed(driver.deadline_clock) {
             return false;
         }
         let is_stopping = context.wait_to_poll();
