@@ -170,6 +170,15 @@ fn removed_members_return_without_their_data() {
 
 /// Runs `fault` on a copy of `tests/leaving` with `changes`.
 fn run_on_changed_target(fault: &str, changes: &[(&str, &str)]) -> (Results, Output) {
+    hold_on_changed_target(fault, 1, changes)
+}
+
+/// Like [`run_on_changed_target`], with a fault that lasts for these `seconds`.
+fn hold_on_changed_target(
+    fault: &str,
+    seconds: u64,
+    changes: &[(&str, &str)],
+) -> (Results, Output) {
     prerequisite::python();
     let results = Results::new();
     let target = results.at("target");
@@ -178,9 +187,10 @@ fn run_on_changed_target(fault: &str, changes: &[(&str, &str)]) -> (Results, Out
         edit(&target.join("target.toml"), old, new);
     }
 
-    let fault = format!("{{ id = 1, at_ms = 500, for_ms = 1000, fault = '{fault}' }}");
+    let (for_ms, time) = (1000 * seconds, seconds + 2);
+    let fault = format!("{{ id = 1, at_ms = 500, for_ms = {for_ms}, fault = '{fault}' }}");
     let plan = results.plan(&format!(
-        "{LIGHT}\nnodes = 3\ntime = '3s'\nfault = [{fault}]"
+        "{LIGHT}\nnodes = 3\ntime = '{time}s'\nfault = [{fault}]"
     ));
     let output = results.run(&[&plan, "--target", target.to_str().unwrap()]);
     (results, output)
@@ -189,7 +199,8 @@ fn run_on_changed_target(fault: &str, changes: &[(&str, &str)]) -> (Results, Out
 fn member_that_left_with_an_error_is_restarted() {
     let fails_afterward = r#"command = ["sh", "-c", '"$@"; exit 1', "sh", "#;
     let changes = [("command = [", fails_afterward)];
-    let (results, output) = run_on_changed_target("propose n1: remove n3", &changes);
+    // After the heal, only the exit code 0 is excused, so even a slow node must exit before it.
+    let (results, output) = hold_on_changed_target("propose n1: remove n3", 8, &changes);
 
     // The run is undecided, because its only fault is never confirmed.
     assert_exit(&output, 2);

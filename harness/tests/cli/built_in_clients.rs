@@ -157,8 +157,22 @@ fn etcd_is_tested_over_grpc() {
     copy_files("examples/templates", &results.at("etcd"));
     results.exits("target check etcd/etcd-grpc.toml --nodes 1", 0);
 
-    let run = "run --target etcd/etcd-grpc.toml --results . --seed 1 --nodes 3";
-    results.exits(&format!("{run} --nemesis kill --time 5s"), 0);
+    // These steps wait for the cluster, whose election may outlast a schedule on a busy machine.
+    let steps = [
+        "wait = 'ok 200'",
+        "inject = 'kill leader'",
+        "wait = 'ok 50'",
+        "heal = 'all'",
+        "wait = 'ok 100'",
+    ];
+    results.write_scenario(
+        "nodes = 3\nseed = 1\nrate = 100\nworkload = 'register'",
+        &steps,
+    );
+    results.exits(
+        "run scenario.toml --target etcd/etcd-grpc.toml --results .",
+        0,
+    );
     for f in ["read", "write", "cas", "delete"] {
         assert!(success_rate(&results, f) > 0.0, "{f}");
     }
