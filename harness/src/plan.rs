@@ -97,7 +97,7 @@ use injection::InjectionSettings;
 use ordeal_nemesis::Node;
 use ordeal_nemesis::disk::DEFAULT_CAPACITY;
 use ordeal_nemesis::internal::{
-    EpisodeRecord, FaultKind, FaultPlan, Forecast, ScheduledFault, extension_factor,
+    Episode, EpisodeRecord, FaultKind, FaultPlan, Forecast, ScheduledFault, extension_factor,
 };
 use ordeal_nemesis::planner::Nemesis;
 use ordeal_workloads::mix::RequestSettings;
@@ -308,17 +308,20 @@ impl Plan {
     ///
     /// An episode plays one theme, which is a dangerous situation, for several rounds. In a default
     /// run (nemesis `mixed`) with enough themes, each episode has a share of the time, and skips
-    /// its remaining rounds if it is too slow. No other run has such shares. If several `clusters`
-    /// share the run, this plan is that of one of them.
-    pub(crate) fn forecast(&self, clusters: u16) -> Forecast {
-        let episodes = self.faults.episodes();
-        let themes = BTreeSet::from_iter(episodes.iter().map(|episode| &episode.theme));
-        let has_enough_themes = themes.len() * usize::from(clusters) >= SHARING_THEMES_MIN;
-        let has_shares = self.injection.nemesis == Nemesis::Mixed && has_enough_themes;
+    /// its remaining rounds if it is too slow. No other run has such shares. `elsewhere` has the
+    /// run's episodes that other clusters play.
+    pub(crate) fn forecast(&self, elsewhere: &[Episode]) -> Forecast {
+        let own = self.faults.episodes();
+        let themes = BTreeSet::from_iter(own.iter().chain(elsewhere).map(|it| &it.theme));
+        let has_shares =
+            self.injection.nemesis == Nemesis::Mixed && themes.len() >= SHARING_THEMES_MIN;
 
-        let estimates = episodes
-            .chunks(1)
-            .map(|episode| self.cluster.estimate(episode));
+        let with_estimate = |episode| {
+            (
+                episode,
+                self.cluster.estimate(std::slice::from_ref(episode)),
+            )
+        };
         // Each node leads in turn, and then all restart and elect another leader.
         let elections = if self.phases.closing.is_empty() {
             1
@@ -326,15 +329,15 @@ impl Plan {
             u32::from(self.cluster.nodes) + 2
         };
         let ending_steps = elections * STEPS_PER_CLOSING_ELECTION;
-        Forecast::new(episodes.iter().zip(estimates), ending_steps, has_shares)
-            .among_clusters(clusters)
+        Forecast::new(own.iter().map(with_estimate), ending_steps, has_shares)
+            .with_others(elsewhere.iter().map(with_estimate))
     }
 
     /// Returns the time that all episodes need at the pace of those that were `played`, including
     /// the rounds that they may add.
     pub(crate) fn episode_time(&self, played: &[EpisodeRecord]) -> Duration {
         let episodes = self.faults.episodes();
-        let mut forecast = self.forecast(1);
+        let mut forecast = self.forecast(&[]);
         for record in played.iter().filter(|record| record.halt.is_none()) {
             if let Some(episode) = episodes.get(record.number.wrapping_sub(1)) {
                 forecast.note(episode, record);

@@ -373,10 +373,10 @@ fn take_share(
 
     let (index, count) = cluster.position();
     let generator = FaultGenerator::new(&mut resolved.plan, &*setting.parts.target);
-    let episodes = generator.keep_share(index, count)?;
+    setting.episodes_elsewhere = generator.keep_share(index, count)?;
     directory.write("plan.toml", resolved.to_toml().as_bytes())?;
 
-    setting.clusters = count;
+    let episodes = resolved.plan.faults.episodes().len() + setting.episodes_elsewhere.len();
     setting
         .progress
         .relay(&Update::Started { header, episodes });

@@ -127,7 +127,7 @@ pub(super) fn set_up(
         limit: options
             .limit
             .map(|total| Limit::new(total, recovery_bound, needs_convergence)),
-        clusters: 1,
+        episodes_elsewhere: Vec::new(),
         rerun: Rerun::default(),
         is_verbose: false,
         interaction: None,

@@ -109,20 +109,21 @@ impl<'a> FaultGenerator<'a> {
     }
 
     /// Keeps only the episodes of the cluster with the zero-based `index` among `count`. Returns
-    /// the number of episodes of all clusters, in which each part of a divided one counts.
+    /// the episodes of the other clusters.
     ///
     /// # Errors
     /// If the plan has no episodes.
-    pub(crate) fn keep_share(self, index: usize, count: u16) -> Result<usize, PlanError> {
-        let mut shares = EpisodePacker::new(self.plan, self.target).deal(count);
+    pub(crate) fn keep_share(self, index: usize, count: u16) -> Result<Vec<Episode>, PlanError> {
+        let shares = EpisodePacker::new(self.plan, self.target).deal(count);
         if shares.is_empty() {
             let why = "no theme applies on this machine; remove --jobs";
             return Err(PlanError::Invalid(why.to_owned()));
         }
-        let episodes_of_all = (0..usize::from(count)).map(|it| shares[it % shares.len()].len());
-        let episodes_of_all = episodes_of_all.sum();
         // If this machine lacks some faults, it may have fewer shares than were counted.
-        let list = shares.swap_remove(index % shares.len());
+        let share_of = |cluster: usize| shares[cluster % shares.len()].clone();
+        let others = (0..usize::from(count)).filter(|cluster| *cluster != index);
+        let elsewhere = others.flat_map(share_of).collect();
+        let list = share_of(index);
 
         // The first cluster has the first episode, which `--crash-first-start` adds.
         self.plan.phases.crash_first_start &= index == 0;
@@ -138,7 +139,7 @@ impl<'a> FaultGenerator<'a> {
         };
         let own = own.checked(&self.plan.cluster.model(), self.plan.injection.unsurvivable)?;
         self.plan.faults = Faults::Episodes(own);
-        Ok(episodes_of_all)
+        Ok(elsewhere)
     }
 
     /// Gives the plan new episodes or a new schedule, as its nemesis requires.

@@ -15,7 +15,7 @@ use crate::plan::Plan;
 use crate::target::Times;
 use crate::time::clock::RunClock;
 use ordeal_nemesis::backend::FaultBackends;
-use ordeal_nemesis::internal::EpisodeRecord;
+use ordeal_nemesis::internal::{Episode, EpisodeRecord};
 use ordeal_workloads::workload::Workload;
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -27,8 +27,8 @@ pub(super) struct InjectionContext {
     pub(super) plan: Plan,
     /// The time that the run's limit leaves, if it has one.
     pub(super) time_for_faults: Option<Duration>,
-    /// The number of clusters that share the run, including this one.
-    pub(super) clusters: u16,
+    /// The run's episodes that other clusters play.
+    pub(super) episodes_elsewhere: Vec<Episode>,
     pub(super) backends: FaultBackends,
     pub(super) nodes: Arc<Nodes>,
     pub(super) cluster: Arc<ClusterView>,

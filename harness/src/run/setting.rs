@@ -18,6 +18,7 @@ use crate::store::RunDirectory;
 use crate::target::build::Build;
 use crate::target::parts::Parts;
 use crate::time::clock::RunClock;
+use ordeal_nemesis::internal::Episode;
 use ordeal_workloads::workload::Workload;
 use std::sync::Arc;
 use std::time::Duration;
@@ -53,8 +54,8 @@ pub(crate) struct RunSetting {
     pub(crate) known: Vec<KnownEntry>,
     /// The time limit on the whole run.
     pub(crate) limit: Option<Limit>,
-    /// The number of clusters that share the run, including this one.
-    pub(crate) clusters: u16,
+    /// The run's episodes that other clusters play.
+    pub(crate) episodes_elsewhere: Vec<Episode>,
     /// The command line that repeats the run.
     pub(crate) rerun: Rerun,
     /// Whether the log has a line for each fault of an episode.

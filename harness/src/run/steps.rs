@@ -62,7 +62,7 @@ impl StepRunner<'_> {
                 plan.faults.episodes(),
                 passes,
                 cutoff,
-                plan.forecast(self.context.clusters),
+                plan.forecast(&self.context.episodes_elsewhere),
                 self,
             );
             run_session(

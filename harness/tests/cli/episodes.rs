@@ -56,11 +56,18 @@ fn leaderless(results: &Results, keys: &str) -> String {
 
 /// Asserts that the latest run began every round of its plan, and that some of them counted.
 fn assert_finished(results: &Results) {
+    assert_finished_except(results, &[]);
+}
+
+/// Like [`assert_finished`], but the episodes of the `slow` themes may skip their last rounds.
+fn assert_finished_except(results: &Results, slow: &[&str]) {
     let plan = results.read("plan.toml");
     let (plan, episodes) = (toml::from_str::<Value>(&plan).unwrap(), episodes(results));
     assert!(episodes.iter().any(|it| it["required"] == true));
     for (planned, played) in plan["episode"].items().iter().zip(episodes) {
-        assert_eq!(played["rounds"], planned["round"].items().len(), "{played}");
+        if !slow.iter().any(|theme| played["theme"] == *theme) {
+            assert_eq!(played["rounds"], planned["round"].items().len(), "{played}");
+        }
         let is_optional = played["required"] == false;
         assert!(played["counted"] != 0 || is_optional, "{played}");
     }
@@ -157,13 +164,8 @@ fn single_node_gets_rounds_that_count() {
     let plan = "nodes = 1\nconcurrency = 3\nreaders = 1";
     let (results, _) = simulated(Behavior::default(), plan, 0);
 
-    // Rounds that cut off the only node wait in vain, so their episode may exceed its share.
-    let mut required = episodes(&results);
-    required.retain(|it| it["required"] == true);
-    assert!(!required.is_empty());
-    for episode in required {
-        assert!(episode["counted"].as_u64() > Some(0), "{episode}");
-    }
+    // Rounds that stop the only node wait for writes in vain, so their episode exceeds its share.
+    assert_finished_except(&results, &["random-faults"]);
 }
 
 fn short_run_gives_every_workload_something_to_check() {

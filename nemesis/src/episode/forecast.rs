@@ -20,8 +20,8 @@ pub struct Forecast {
     ending: Work,
     /// Whether each episode is limited to a share of the run, and skips its rounds beyond that.
     has_shares: bool,
-    /// The number of further clusters that play the run's other episodes, each about as many.
-    other_clusters: u32,
+    /// The run's episodes that other clusters play.
+    elsewhere: Vec<PlannedEpisode>,
     /// The work of the rounds that have been played.
     done: Work,
     /// The time that they took.
@@ -34,6 +34,15 @@ struct PlannedEpisode {
     estimate: Duration,
 }
 
+impl PlannedEpisode {
+    fn new((episode, estimate): (&Episode, Duration)) -> Self {
+        Self {
+            work: Work::of(episode),
+            estimate,
+        }
+    }
+}
+
 impl Forecast {
     /// Starts from the `episodes` with their estimates, and the steps to which the run's ending is
     /// comparable. With `has_shares`, no episode may take more than a quarter of the run.
@@ -42,23 +51,19 @@ impl Forecast {
         ending_steps: u32,
         has_shares: bool,
     ) -> Self {
-        let planned = episodes.map(|(episode, estimate)| PlannedEpisode {
-            work: Work::of(episode),
-            estimate,
-        });
         Self {
-            episodes: planned.collect(),
+            episodes: episodes.map(PlannedEpisode::new).collect(),
             ending: Work::of_steps(ending_steps),
             has_shares,
             ..Self::default()
         }
     }
 
-    /// Returns the forecast for one of `count` clusters that share a run.
+    /// Adds the run's `episodes` that other clusters play, with their estimates.
     #[must_use]
-    pub fn among_clusters(self, count: u16) -> Self {
+    pub fn with_others<'a>(self, episodes: impl Iterator<Item = (&'a Episode, Duration)>) -> Self {
         Self {
-            other_clusters: count.saturating_sub(1).into(),
+            elsewhere: episodes.map(PlannedEpisode::new).collect(),
             ..self
         }
     }
@@ -88,7 +93,7 @@ impl Forecast {
         let episode = self.episodes.get(index)?;
         let own = episode.estimate.max(self.expected(episode));
         let others_here = self.measured + self.time_after(index);
-        let elsewhere = (others_here + self.expected(episode)) * self.other_clusters;
+        let elsewhere: Duration = self.elsewhere.iter().map(|it| self.expected(it)).sum();
         let share = (others_here + elsewhere).div_f64(OTHERS_PER_EPISODE);
         self.has_shares.then(|| share.max(own))
     }
@@ -138,12 +143,11 @@ mod tests {
     #[test]
     fn episode_has_the_same_share_on_several_clusters() {
         let episode = Episode::default();
-        let allowance = |clusters: u16| {
-            let count = usize::from(12 / clusters);
-            let episodes = vec![(&episode, Duration::from_secs(10)); count];
-            let forecast = Forecast::new(episodes.into_iter(), 0, true);
-            forecast.among_clusters(clusters).allowance(0).unwrap()
+        let allowance = |own: usize| {
+            let episodes = |count| vec![(&episode, Duration::from_secs(10)); count].into_iter();
+            let forecast = Forecast::new(episodes(own), 0, true).with_others(episodes(12 - own));
+            forecast.allowance(0).unwrap()
         };
-        assert_eq!([1, 2, 4].map(|it| allowance(it).as_secs()), [31; 3]);
+        assert_eq!([12, 6, 1].map(|it| allowance(it).as_secs()), [31; 3]);
     }
 }

@@ -154,7 +154,7 @@ impl Packer<'_> {
     /// Rewrites the `episodes` of a run without a set time, with fewer rounds of those that are too
     /// long. Cheap rounds thus stay, however slow the elections are. Some situations of the
     /// themes for protocol events need five nodes, so a larger cluster keeps all their rounds. It
-    /// also keeps those that a theme needs for its pairs, and those in which a node lags.
+    /// also keeps those in which a node lags. A theme with pairs needs all its rounds to cover them.
     fn shorten_default_run(&self, episodes: &[Episode]) -> Packed {
         let estimate_of = |theme: &Theme| {
             let own = episodes.iter().find(|episode| episode.theme == theme.name);
@@ -165,7 +165,9 @@ impl Packer<'_> {
         let share_max = ratio(DEFAULT_NODES, nodes.into()).powi(2);
 
         self.write_pass(0, |theme| {
-            if theme.for_events || theme.pairs || theme.has_line("lag ") {
+            if theme.pairs {
+                ALL_ROUNDS
+            } else if theme.for_events || theme.has_line("lag ") {
                 ESTIMATE_MAX.div_duration_f64(estimate_of(theme))
             } else {
                 THEME_ESTIMATE_MAX

@@ -122,7 +122,7 @@ impl FaultInjector {
             session,
             plan,
             time_for_faults: setting.time_for_faults(),
-            clusters: setting.clusters,
+            episodes_elsewhere: setting.episodes_elsewhere.clone(),
             backends: run.deployed.fault_backends(),
             nodes: run.deployed.nodes.clone(),
             cluster: run.cluster.clone(),
