@@ -1,5 +1,5 @@
-//! The rules that decide a verdict. They are pure functions of a run's evidence: they read no clock
-//! and open no file. `crate::evaluate` supplies their input.
+//! The rules that decide a verdict. They are pure functions of a run's plan, timeline and history:
+//! they read no clock and open no file. `crate::evaluate` supplies their input.
 //!
 //! ```text
 //!   Input ──one pass──▶ failures ──the table of excuses──▶ Survey ──checks──▶ findings ──▶ Verdict
@@ -43,7 +43,6 @@ mod test_commands;
 #[cfg(test)]
 mod tests;
 mod unfit_results;
-mod unhealed;
 mod unsettled;
 pub(crate) mod whole;
 mod witness;
@@ -54,21 +53,18 @@ pub(crate) use excuses::EXCUSES;
 pub(crate) use excuses::{Circumstances, can_cause};
 pub(crate) use hints::hints;
 pub(crate) use history::{WorkloadResults, check_history};
-pub(crate) use recovery::backoff_ms;
 pub(crate) use symptom::{Symptom, outage};
-pub(crate) use unhealed::{has_remaining_fault, member_doubt};
 pub(crate) use witness::{attach_operations, restore_values};
 
-use crate::checks::cause::{Course, Witnesses};
+use crate::checks::cause::Witnesses;
 use crate::checks::diagnosis::diagnose;
 use crate::config::version;
-use crate::evidence::Evidence;
-use crate::evidence::fault_view::FaultView;
 use crate::failure::Failure;
 use crate::finding::axis::Axis;
 use crate::finding::facts::Group;
 use crate::maelstrom::MessageCounts;
 use crate::time::clock::millis;
+use crate::timeline::{Interval, Run};
 use crate::verdict::{AxisVerdict, Exit, FORMAT, OperationCounts, Timing, Verdict};
 use list::findings;
 use ordeal_checker::finding::Finding;
@@ -85,7 +81,7 @@ pub(crate) type History<'a> = &'a dyn Fn() -> Result<Events, Failure>;
 
 /// Everything that a verdict depends on.
 pub(crate) struct Input<'a> {
-    pub(crate) evidence: &'a Evidence,
+    pub(crate) run: Run<'a>,
     pub(crate) history: History<'a>,
     pub(crate) workload: &'a dyn Workload,
     /// The write and the read that a node must serve to count as recovered.
@@ -96,14 +92,14 @@ pub(crate) struct Input<'a> {
     pub(crate) messages: Vec<MessageCounts>,
 }
 
-/// Returns the verdict of the run named `run`, with a checking time of zero.
+/// Returns the verdict of the run with this `name`, with a checking time of zero.
 ///
 /// # Errors
 /// If the history cannot be read.
-pub(crate) fn verdict(run: &str, input: &Input<'_>) -> Result<Verdict, Failure> {
+pub(crate) fn verdict(name: &str, input: &Input<'_>) -> Result<Verdict, Failure> {
     let survey = Survey::of(input, list::observers())?;
-    let plan = &input.evidence.plan;
-    let record = &input.evidence.record;
+    let Run { plan, timeline } = input.run;
+    let phases = &timeline.phases;
 
     // A ruling is a failure with its excuse. Running an axis adds one for each of its violations.
     let mut rulings = survey.rulings.clone();
@@ -120,14 +116,14 @@ pub(crate) fn verdict(run: &str, input: &Input<'_>) -> Result<Verdict, Failure> 
         format: FORMAT,
         ordeal: version::NUMBER.to_owned(),
         ordeal_commit: version::commit().map(str::to_owned),
-        run: run.to_owned(),
+        run: name.to_owned(),
         seed: plan.seed,
         target: plan.cluster.target.clone(),
         workload: plan.workload_name().to_owned(),
         nemesis: plan.nemesis_name(),
         defects: plan.cluster.defects.clone(),
         guarantees: plan.checks.guarantees.clone(),
-        convergence: record.convergence,
+        convergence: timeline.convergence,
         consistency: axis(Axis::Consistency)?,
         durability: axis(Axis::Durability)?,
         progress: axis(Axis::Progress)?,
@@ -144,35 +140,30 @@ pub(crate) fn verdict(run: &str, input: &Input<'_>) -> Result<Verdict, Failure> 
         hints: Vec::new(),
         findings: Vec::new(),
         with_known: None,
-        build: record.build.clone(),
-        limit: record.limit,
-        sufficient_limit: sufficient_limit::estimate(input.evidence),
+        build: timeline.build.clone(),
+        limit: timeline.ending.limit,
+        sufficient_limit: sufficient_limit::estimate(input.run),
         episode: None,
-        interrupted: record.interrupted.clone(),
-        signal: record.signal,
+        interrupted: timeline.ending.interrupted.clone(),
+        signal: timeline.ending.signal,
         lost_files: Vec::new(),
-        sync_ignored: record.sync_ignored,
+        sync_ignored: timeline.disks.is_sync_ignored,
         timing: Timing {
-            first_write_ms: record.phases.first_write.0 / 1_000_000,
-            main_ms: record.phases.healed.0.saturating_sub(record.phases.main.0) / 1_000_000,
+            first_write_ms: phases.first_write.0 / 1_000_000,
+            main_ms: millis(Interval::new(phases.main, phases.healed).length()),
             recovery_ms: recovered_after.map(millis),
             checking_ms: 0,
         },
-        responders_known: record.responders_known,
-        own_commands: record.own_commands,
+        responders_known: timeline.clients.name_responders,
+        own_commands: timeline.own_commands,
         not_exercised: Some(survey.not_exercised.clone()),
         clusters: Vec::new(),
     };
 
     verdict.excuses = ruling::applied_excuses(&rulings);
     attach_witnesses(&mut verdict, input)?;
-    verdict.groups = groups(
-        &verdict,
-        input.evidence,
-        input.history,
-        Some(input.workload),
-    )?;
-    verdict.episode = episodes::culprit(&verdict, input.evidence);
+    verdict.groups = groups(&verdict, input.run, input.history, Some(input.workload))?;
+    verdict.episode = episodes::culprit(&verdict, timeline);
     Ok(verdict)
 }
 
@@ -185,35 +176,29 @@ pub(crate) fn verdict(run: &str, input: &Input<'_>) -> Result<Verdict, Failure> 
 /// If the history cannot be read.
 pub(crate) fn groups<E, I: Iterator<Item = Result<Event, E>>>(
     verdict: &Verdict,
-    evidence: &Evidence,
+    run: Run<'_>,
     history: impl Fn() -> Result<I, E>,
     workload: Option<&dyn Workload>,
 ) -> Result<Vec<Group>, E> {
-    let kinds = evidence.plan.clients.kinds();
+    let kinds = run.plan.clients.kinds();
     let write_class = |invocation: &Event| {
         let part = workload.and_then(|workload| workload.part_of(invocation));
         let is_write = kinds.kind(&invocation.f, &invocation.value) == Kind::Write;
         is_write.then_some(part.unwrap_or_default())
     };
 
-    let course = Course {
-        faults: &FaultView::joined(&FaultView::all(&evidence.record)),
-        observations: &evidence.cluster,
-        nodes: evidence.plan.cluster.nodes.into(),
-    };
-
-    let has_built_in_operations = evidence.plan.capabilities().has_built_in_operations;
+    let has_built_in_operations = run.plan.capabilities().has_built_in_operations;
     let diagnoses = diagnose(verdict, has_built_in_operations, &history)?;
     let witnesses = Witnesses::of(&diagnoses, &history, &write_class)?;
-    Ok(cause::groups(verdict, &diagnoses, &witnesses, &course))
+    Ok(cause::groups(verdict, &diagnoses, &witnesses, run.timeline))
 }
 
 /// Adds the operations, nodes and active faults to the anomalies of `verdict`, and the files that
 /// were lost if it is not valid. This changes no result.
 fn attach_witnesses(verdict: &mut Verdict, input: &Input<'_>) -> Result<(), Failure> {
-    let record = &input.evidence.record;
+    let timeline = input.run.timeline;
     if verdict.exit() != Exit::Valid {
-        verdict.lost_files.clone_from(&record.lost_files);
+        verdict.lost_files.clone_from(&timeline.disks.lost_files);
     }
 
     let axes = [
@@ -232,7 +217,7 @@ fn attach_witnesses(verdict: &mut Verdict, input: &Input<'_>) -> Result<(), Fail
         input.history,
     )?;
     for finding in findings {
-        witness::attach_faults(finding, &record.faults);
+        witness::attach_faults(finding, timeline);
     }
     Ok(())
 }

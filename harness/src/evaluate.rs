@@ -5,10 +5,12 @@ use crate::checks::{self, Events, History, Input, WorkloadResults};
 use crate::custom::{Checks, CustomError};
 use crate::evidence::{Evidence, StoredRun};
 use crate::failure::Failure;
+use crate::finding::facts::Group;
 use crate::finding::known::{KnownEntry, Occurrence};
 use crate::maelstrom::{MESSAGES_FILE, MessageCounts};
-use crate::store::{NodeLogs, confined};
+use crate::store::{HistoryError, NodeLogs, confined};
 use crate::time::clock::{millis, nanos};
+use crate::timeline::{Run, Timeline};
 use crate::verdict::Verdict;
 use ordeal_checker::budget::Budget;
 use ordeal_checker::finding::Validity;
@@ -31,13 +33,13 @@ pub(crate) struct CheckedRun {
     pub(crate) explanation: Option<String>,
 }
 
-/// Checks the `evidence` of the run named `run`. The verdict depends only on the evidence, unless a
-/// check reaches the wall-clock limit of `budget`.
+/// Checks the `evidence` of the run with this `name`. The verdict depends only on the evidence,
+/// unless a check reaches the wall-clock limit of `budget`.
 ///
 /// # Errors
 /// If the history cannot be read or is malformed, or a program of the workload fails.
 pub(crate) fn check_run(
-    run: &str,
+    name: &str,
     evidence: &Evidence,
     workload: &dyn Workload,
     budget: &Budget,
@@ -57,22 +59,26 @@ pub(crate) fn check_run(
         let events = evidence.history.events()?;
         Ok(Box::new(events.map(|event| Ok(event?))) as Events)
     };
-    let results = match &evidence.plan.clients.custom {
+    let timeline = &Timeline::of(evidence);
+    let plan = &evidence.plan;
+    let run = Run { plan, timeline };
+    let results = match &plan.clients.custom {
         Some(custom) => WorkloadResults::new(Checks::of_run(custom, history()?, budget)?),
-        None => checks::check_history(evidence, history, workload, budget)?,
+        None => checks::check_history(run, history, workload, budget)?,
     };
 
     let input = Input {
-        evidence,
+        run,
         history,
         workload,
         probe,
         results,
         messages: message_counts(evidence).unwrap_or_default(),
     };
-    let mut verdict = checks::verdict(run, &input)?;
+    let mut verdict = checks::verdict(name, &input)?;
     verdict.hints = checks::hints(&verdict, &input, budget)?;
-    identify_findings(&mut verdict, evidence, &evidence.record.known);
+    let search_logs = log_search(evidence);
+    checks::identify_findings(&mut verdict, run, &evidence.record.known, &search_logs);
 
     // The coverage checks sample the generator, so it may have failed since.
     check_generator()?;
@@ -86,9 +92,9 @@ pub(crate) fn check_run(
 /// Fills in the distinct findings of `verdict`, and marks those that the user has accepted through
 /// an entry of `known`. An entry can require a log line, so this may read the nodes' logs.
 pub(crate) fn identify_findings(verdict: &mut Verdict, evidence: &Evidence, known: &[KnownEntry]) {
-    let logs = LazyCell::new(|| NodeLogs::open(evidence.history.directory()));
-    let search_logs = |pattern: &str, time| has_line(&logs, pattern, time);
-    checks::identify_findings(verdict, evidence, known, &search_logs);
+    with_run(evidence, |run| {
+        checks::identify_findings(verdict, run, known, &log_search(evidence));
+    });
 }
 
 /// Returns the violations of `verdict` that no entry of `known` covers.
@@ -97,9 +103,33 @@ pub(crate) fn new_occurrences(
     evidence: &Evidence,
     known: &[KnownEntry],
 ) -> Vec<Occurrence> {
+    with_run(evidence, |run| {
+        checks::new_occurrences(verdict, run, known, &log_search(evidence))
+    })
+}
+
+/// Returns the groups that this version finds among the anomalies of a stored `verdict`.
+///
+/// # Errors
+/// If the history cannot be read.
+pub(crate) fn regroup(verdict: &Verdict, evidence: &Evidence) -> Result<Vec<Group>, HistoryError> {
+    with_run(evidence, |run| {
+        checks::groups(verdict, run, || evidence.history.events(), None)
+    })
+}
+
+/// Decodes `evidence`, and passes the result to `rule`.
+fn with_run<T>(evidence: &Evidence, rule: impl FnOnce(Run<'_>) -> T) -> T {
+    rule(Run {
+        plan: &evidence.plan,
+        timeline: &Timeline::of(evidence),
+    })
+}
+
+/// Returns a search of the nodes' logs, which opens them at its first call.
+fn log_search(evidence: &Evidence) -> impl Fn(&str, Option<Time>) -> bool {
     let logs = LazyCell::new(|| NodeLogs::open(evidence.history.directory()));
-    let search_logs = |pattern: &str, time| has_line(&logs, pattern, time);
-    checks::new_occurrences(verdict, evidence, known, &search_logs)
+    move |pattern, time| has_line(&logs, pattern, time)
 }
 
 /// Returns true if a node printed a line that matches `pattern` within [`LOG_WINDOW`] of `time`. If
@@ -140,7 +170,7 @@ pub(crate) fn identify_stored_findings(
     verdict: &mut Verdict,
     evidence: &Evidence,
 ) -> Result<(), Failure> {
-    verdict.groups = checks::groups(verdict, evidence, || evidence.history.events(), None)?;
+    verdict.groups = regroup(verdict, evidence)?;
     identify_findings(verdict, evidence, &evidence.record.known);
     Ok(())
 }

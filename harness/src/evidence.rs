@@ -7,17 +7,16 @@
 //!        └──────────────────────────────┴──▶ Evidence ──▶ checks ──▶ Verdict ──▶ report
 //! ```
 
-pub(crate) mod fault_view;
 mod legacy;
 mod lines;
 mod machine_load;
 mod record;
 
 use crate::finding::facts::NodeEvent;
-pub(crate) use lines::{ClockReading, FaultLine, Observation, POLL_LAG_NS};
+pub(crate) use lines::{ClockReading, FaultLine, Observation};
 pub(crate) use machine_load::{CpuTime, MachineLoad};
 pub(crate) use record::{
-    Milestones, NodeDeath, NodeStatus, RECORD_FILE, Rerun, RunRecord, Transition,
+    Milestones, NodeExit, NodeStatus, RECORD_FILE, Rerun, RunRecord, Transition,
 };
 
 use crate::failure::Failure;

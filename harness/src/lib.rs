@@ -33,6 +33,7 @@ pub mod target;
 #[cfg(test)]
 mod tests;
 mod time;
+mod timeline;
 mod verdict;
 
 use std::process::ExitCode;

@@ -21,6 +21,7 @@ pub(crate) mod campaign;
 mod clients;
 mod clock;
 mod cycle;
+mod fault_view;
 mod figure;
 mod findings;
 mod html;
@@ -58,6 +59,7 @@ mod value;
 
 pub(crate) use clients::HistoryView;
 pub(crate) use cycle::graphs;
+pub(crate) use fault_view::FaultView;
 pub(crate) use html::html;
 pub(crate) use junit::junit;
 pub(crate) use markdown::markdown;
@@ -68,7 +70,6 @@ pub(crate) use story::{Entry, merged};
 pub(crate) use summary::Summary;
 pub(crate) use text::{full_text, summary_text, text};
 
-use crate::evidence::fault_view::FaultView;
 use crate::evidence::{ClockReading, Observation};
 use crate::output::node_names::NodeNames;
 use crate::store::NodeLogs;
@@ -149,6 +150,8 @@ pub(crate) struct RunView<'a> {
     pub(crate) clients: &'a HistoryView,
     /// The planned faults and their outcomes, timed on the same clock as the history.
     pub(crate) faults: &'a [FaultView],
+    /// The injected faults in order of their start, with overlapping repetitions joined into one.
+    pub(crate) joined_faults: &'a [FaultView],
     /// The roles and terms that the nodes reported, timed on the same clock as the history.
     pub(crate) observations: &'a [Observation],
     /// The roles and terms that the nodes reported for each shard, if the target has shards.
@@ -179,7 +182,7 @@ pub(crate) struct RunView<'a> {
 pub(crate) fn last_instant(faults: &[FaultView], observations: &[Observation]) -> Time {
     let faults = faults
         .iter()
-        .filter_map(|fault| fault.healed.or(fault.installed));
+        .filter_map(|fault| fault.end().or(fault.start()));
     let seen = observations.iter().map(|observation| observation.time);
     faults.chain(seen).max().unwrap_or_default()
 }
@@ -192,7 +195,7 @@ pub(crate) struct NodeView {
     /// The number of restarts after a fault terminated the node.
     pub(crate) restarts: u64,
     /// The exits that the harness did not cause directly.
-    pub(crate) exits: Vec<NodeExit>,
+    pub(crate) exits: Vec<ExitView>,
     /// The last lines of the node's log.
     pub(crate) log_tail: String,
     /// The node's role, if the cluster has several.
@@ -201,7 +204,7 @@ pub(crate) struct NodeView {
 
 /// An exit of a node's process.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct NodeExit {
+pub(crate) struct ExitView {
     pub(crate) time: Time,
     /// The status, such as `exit code 101` or `signal 6`, and the panic message.
     pub(crate) how: String,
@@ -209,7 +212,7 @@ pub(crate) struct NodeExit {
     pub(crate) is_excused: bool,
 }
 
-impl fmt::Display for NodeExit {
+impl fmt::Display for ExitView {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let verb = if self.is_excused {
             "exited under a fault"

@@ -1,5 +1,7 @@
 //! The checks on evidence from inside the nodes: log patterns, SDK assertions and state digests.
 //!
+//! Example: n2 logs a line that matches `logs.fail`. The run fails, although no client has noticed.
+//!
 //! SDK assertions are those that a target makes through the Antithesis SDK. One that is `must_hit`
 //! is meant to be reached during a run.
 
@@ -7,11 +9,11 @@ use super::excuses::Circumstances;
 use super::ruling::worst;
 use super::survey::Survey;
 use super::symptom::Symptom;
-use crate::evidence::Evidence;
 use crate::finding::check::Check;
 use crate::finding::facts::{AssertionSummary, ReachedEvents};
 use crate::finding::facts::{AssertionType, CommandOutcome, NodeEvent, NodeEventKind};
 use crate::finding::signature::Signature;
+use crate::timeline::Run;
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
 use std::collections::BTreeSet;
 
@@ -20,11 +22,11 @@ const ANOMALIES_MAX: usize = 100;
 
 /// Returns the finding, or `None` if the target gave nothing to check.
 pub(super) fn check(survey: &Survey<'_>) -> Option<Finding> {
-    let evidence = survey.evidence;
+    let run = survey.run;
     // Collect the assertions that a run can violate: those that must always hold, and those that
     // must never be reached. Assertions with the same message are one property.
     let mut properties = BTreeSet::new();
-    for event in &evidence.events {
+    for event in &run.timeline.reports {
         if let NodeEventKind::Assertion(assertion) = &event.kind
             && (assertion.assert_type == AssertionType::Always || !assertion.must_hit)
         {
@@ -37,10 +39,10 @@ pub(super) fn check(survey: &Survey<'_>) -> Option<Finding> {
         .iter()
         .filter(|(_, ruling)| ruling.validity() == Validity::Valid)
         .count();
-    let violations = violations(evidence);
+    let violations = violations(run);
 
-    let logs = evidence.plan.cluster.log_patterns();
-    let succeeded = evidence.events.iter().filter(|event| {
+    let logs = run.plan.cluster.log_patterns();
+    let succeeded = run.timeline.reports.iter().filter(|event| {
         let success = CommandOutcome::Succeeded;
         matches!(event.kind, NodeEventKind::TestCommand { outcome, .. } if outcome == success)
     });
@@ -50,7 +52,7 @@ pub(super) fn check(survey: &Survey<'_>) -> Option<Finding> {
         properties: properties.len(),
         patterns: logs.map_or(0, |logs| logs.fail.len()),
         excused,
-        digests: evidence.record.digests_compared,
+        digests: run.timeline.digests_compared,
         commands: Some(succeeded.count() as u64).filter(|count| *count > 0),
     };
     let has_checked =
@@ -76,9 +78,9 @@ pub(super) fn check(survey: &Survey<'_>) -> Option<Finding> {
 
 /// Returns the reported errors that are not excused. A node may repeat an error many times, so this
 /// has only the first report of each error per node.
-pub(super) fn violations(evidence: &Evidence) -> Vec<&NodeEvent> {
-    let circumstances = Circumstances::after_run(evidence);
-    let errors = evidence.events.iter().filter(|event| {
+pub(super) fn violations(run: Run<'_>) -> Vec<&NodeEvent> {
+    let circumstances = Circumstances::after_run(run);
+    let errors = run.timeline.reports.iter().filter(|event| {
         event.kind.is_violation() && !circumstances.excuses(Symptom::Report(event))
     });
 
@@ -94,13 +96,13 @@ pub(super) fn violations(evidence: &Evidence) -> Vec<&NodeEvent> {
 }
 
 /// Returns the coverage finding that counts log events and reached assertions, if there are any.
-pub(super) fn reached(&Survey { evidence, .. }: &Survey<'_>) -> Option<Finding> {
-    let logs = evidence.plan.cluster.log_patterns();
+pub(super) fn reached(&Survey { run, .. }: &Survey<'_>) -> Option<Finding> {
+    let logs = run.plan.cluster.log_patterns();
     let declared = logs.into_iter().flat_map(|logs| logs.events.keys());
     let mut facts = ReachedEvents {
         counts: declared.map(|name| (name.clone(), 0)).collect(),
     };
-    for event in &evidence.events {
+    for event in &run.timeline.reports {
         let (name, is_reached) = match &event.kind {
             NodeEventKind::LogEvent { name, .. } => (name, true),
             NodeEventKind::Assertion(assertion) if assertion.must_hit => {

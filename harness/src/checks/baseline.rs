@@ -1,14 +1,17 @@
 //! Counts the operations that failed although no fault was active. If most did, the run's load or
 //! its timeouts do not suit the system, and the rest of the verdict means little.
+//!
+//! Example: a store needs 2 s for a write, and the clients give up after 1 s.
 
-use super::disturbances::Disturbances;
+use super::disturbances::disturbances;
 use crate::custom::OperationKinds;
-use crate::evidence::Evidence;
 use crate::finding::facts::Baseline;
 use crate::plan::PlannedWorkers;
 use crate::time::clock::millis;
 use crate::time::latencies::is_timeout;
+use crate::timeline::{Interval, IntervalSet, Run, operation};
 use ordeal_checker::history::{EventKind, Time};
+use ordeal_nemesis::Node;
 use ordeal_workloads::Kind;
 use ordeal_workloads::internal::{PROBE_KEY, is_declined};
 use ordeal_workloads::pairing::Operation;
@@ -18,14 +21,14 @@ use std::time::Duration;
 /// The destination of a request. Each route may need its own time to recover from a fault.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Route {
-    node: Option<String>,
+    node: Option<Node>,
     /// Set only if the target has shards, each of which recovers on its own.
     key: Option<u64>,
 }
 
 /// The state of the count during one pass over a run's history.
 pub(super) struct BaselineObserver {
-    disturbances: Disturbances,
+    disturbances: IntervalSet,
     /// The timeout of each worker.
     timeouts: Vec<Duration>,
     /// The step between the successive process ids of one worker, which takes a new id after each
@@ -41,20 +44,20 @@ pub(super) struct BaselineObserver {
 }
 
 impl BaselineObserver {
-    pub(super) fn new(evidence: &Evidence) -> Self {
+    pub(super) fn new(Run { plan, timeline }: Run<'_>) -> Self {
         BaselineObserver {
-            disturbances: Disturbances::of(evidence),
-            timeouts: PlannedWorkers::of(&evidence.plan)
+            disturbances: disturbances(timeline),
+            timeouts: PlannedWorkers::of(plan)
                 .iter()
                 .map(|worker| worker.deadline)
                 .collect(),
-            stride: PlannedWorkers::of(&evidence.plan).process_stride(),
-            kinds: evidence.plan.clients.kinds(),
-            first_write: evidence.record.phases.first_write,
-            has_shards: !evidence.shards.is_empty(),
+            stride: PlannedWorkers::of(plan).process_stride(),
+            kinds: plan.clients.kinds(),
+            first_write: timeline.phases.first_write,
+            has_shards: !timeline.statuses.shards().is_empty(),
             served: BTreeMap::new(),
             counts: Baseline {
-                is_rate_lowest: evidence.plan.clients.rate <= 1,
+                is_rate_lowest: plan.clients.rate <= 1,
                 ..Baseline::default()
             },
         }
@@ -81,13 +84,12 @@ impl BaselineObserver {
         // A fault may affect a route beyond its heal, until the route acknowledges a write again.
         // So look for disturbances since the route's last acknowledged write.
         let route = Route {
-            node: invocation.node.clone(),
+            node: operation::node(invocation),
             key: key.filter(|_| self.has_shards),
         };
         let served = self.served.entry(route).or_default();
-        let is_disturbed = self
-            .disturbances
-            .overlap(invocation.time.min(*served), completion.time);
+        let since_served = Interval::new(invocation.time.min(*served), completion.time);
+        let is_disturbed = self.disturbances.overlaps(since_served);
         if completion.kind == EventKind::Ok
             && self.kinds.kind(&invocation.f, &invocation.value) == Kind::Write
         {
@@ -99,7 +101,7 @@ impl BaselineObserver {
 
         self.counts.operations += 1;
         if completion.kind != EventKind::Ok && !is_declined(completion) {
-            let latency = Duration::from_nanos(completion.time.0.saturating_sub(invocation.time.0));
+            let latency = operation::during(operation).length();
             self.counts.failed += 1;
             if is_timeout(latency, *timeout) {
                 self.counts.timed_out += 1;

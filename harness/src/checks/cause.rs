@@ -4,6 +4,9 @@
 //!   anomalies ──by object──▶ Damage ──its window──▶ candidates ──evidence──▶ Incident ──▶ Group
 //! ```
 //!
+//! Example: n3 returns the right value of a key at 3 s, and an old one at 6 s and 7 s. That is one
+//! incident with one consequence. It came about from 3 s to 6 s, so a kill at 2 s is no suspect.
+//!
 //! `Damage` holds the anomalies of one object, such as a key. Its *window* is the time in which the
 //! object must have gone wrong, and the *candidates* are the faults in effect during that time. An
 //! *incident* is the form in which a verdict stores all that.
@@ -23,28 +26,18 @@ mod witnesses;
 pub(crate) use witnesses::Witnesses;
 
 use crate::checks::diagnosis::Diagnosis;
-use crate::evidence::Observation;
-use crate::evidence::fault_view::FaultView;
 use crate::finding::anomaly_kind::AnomalyKind;
 use crate::finding::axis::Axis;
 use crate::finding::check::Check;
 use crate::finding::details;
 use crate::finding::facts::{Group, Incident};
+use crate::timeline::{Fault, Timeline};
 use crate::verdict::{Exit, Verdict};
 use damage::Damage;
 use ordeal_checker::finding::Validity;
 use ordeal_checker::history::Time;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
-
-/// The faults and status changes of a run.
-pub(crate) struct Course<'a> {
-    /// The faults, in order of their start.
-    pub(crate) faults: &'a [FaultView],
-    pub(crate) observations: &'a [Observation],
-    /// The number of nodes, without spares.
-    pub(crate) nodes: usize,
-}
 
 /// The importance of an incident. The least value is reported first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -76,17 +69,25 @@ pub(crate) fn groups(
     verdict: &Verdict,
     diagnoses: &[Diagnosis<'_>],
     witnesses: &Witnesses,
-    course: &Course<'_>,
+    timeline: &Timeline,
 ) -> Vec<Group> {
-    let damage = damage::by_object(diagnoses, witnesses, course);
+    let faults = &Fault::joined(&timeline.faults);
+    let damage = damage::by_object(diagnoses, witnesses, timeline);
     let first_noticed = first_noticed_by_a_client(&damage);
-    let kinds_without_fault = kinds_before_every_fault(&damage, course);
+    let kinds_without_fault = kinds_before_every_fault(&damage, timeline);
     let knows_responders = verdict.knows_responders();
 
     let mut ranked = Vec::from_iter(damage.iter().map(|damage| {
-        let mut incident = incident(damage, witnesses, course, knows_responders);
-        if !kinds_without_fault.contains(damage.kind) {
-            incident.cause = evidence::cause(damage, &incident, course, knows_responders);
+        let mut incident = incident(damage, witnesses, faults, timeline, knows_responders);
+        if let Some(scene) = &damage.scene
+            && !kinds_without_fault.contains(damage.kind)
+        {
+            let candidates = faults
+                .iter()
+                .filter(|it| incident.candidates.contains(&it.id));
+            let candidates = Vec::from_iter(candidates);
+            incident.cause =
+                evidence::cause(scene, &candidates, timeline.node_count, knows_responders);
         }
         (rank(damage, verdict, first_noticed), incident)
     }));
@@ -107,17 +108,18 @@ pub(crate) fn groups(
     groups.into_iter().map(|ranked| ranked.group).collect()
 }
 
-/// Returns the facts about `damage`, without a cause.
+/// Returns the facts about `damage`, without a cause. In `faults`, repetitions are joined.
 fn incident(
     damage: &Damage<'_>,
     witnesses: &Witnesses,
-    course: &Course<'_>,
+    faults: &[Fault],
+    timeline: &Timeline,
     knows_responders: bool,
 ) -> Incident {
     let example = damage.example;
     let scene = damage.scene.as_ref();
     let window = scene.map(|scene| scene.window);
-    let candidates = window.map(|window| evidence::candidates(window, witnesses, course));
+    let candidates = window.map(|window| evidence::candidates(window.into(), faults, witnesses));
 
     Incident {
         axis: example.axis,
@@ -134,7 +136,8 @@ fn incident(
         candidates: candidates.unwrap_or_default(),
         cause: None,
         necessary: None,
-        traits: (scene.map(|it| traits::of(it, course, knows_responders))).unwrap_or_default(),
+        traits: (scene.map(|it| traits::of(it, faults, timeline, knows_responders)))
+            .unwrap_or_default(),
         statement: None,
     }
 }
@@ -188,9 +191,9 @@ fn group_alike(ranked: Vec<(Rank, Incident)>) -> Vec<(Rank, Group)> {
 /// Returns the kinds that occurred before the first fault, so that no fault is their cause.
 fn kinds_before_every_fault<'a>(
     damage: &[Damage<'a>],
-    course: &Course<'_>,
+    timeline: &Timeline,
 ) -> BTreeSet<&'a AnomalyKind> {
-    let first_fault = course.faults.iter().filter_map(|it| it.installed).min();
+    let first_fault = timeline.faults.iter().filter_map(Fault::start).min();
     let is_early = |damage: &&Damage<'_>| {
         (damage.scene.iter()).any(|scene| Some(scene.window.to) < first_fault)
     };

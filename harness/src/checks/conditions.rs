@@ -1,4 +1,7 @@
 //! The findings that say in which way a run differed from a real machine. Each leaves it undecided.
+//!
+//! Example: a node reads the time through an interface that a clock fault does not reach, and then
+//! aborts. It has seen two wall clocks, so the abort may not happen on a real machine.
 
 use super::excuses::Ground;
 use super::survey::Survey;
@@ -10,7 +13,7 @@ use ordeal_checker::finding::{Finding, Validity};
 /// Returns a finding that names the socket calls that were refused although Linux allows them. That
 /// happens only in a run without namespaces, in which a relay stands in for the network.
 pub(super) fn denied_calls(survey: &Survey<'_>) -> Option<Finding> {
-    let denials = survey.evidence.record.denials.clone();
+    let denials = survey.run.timeline.denials.clone();
     if denials.is_empty() {
         return None;
     }
@@ -31,7 +34,7 @@ pub(super) fn clock_faults(survey: &Survey<'_>) -> Option<Finding> {
     // A stall that ended when the harness restarted nodes with a stepped clock appears in no other
     // finding. Unless it is excused, this finding must thus keep the run from passing.
     let has_unexcused_stall = survey.rulings.iter().any(|ruling| {
-        matches!(ruling.symptom, Symptom::StallUntilRestart { .. })
+        matches!(ruling.symptom, Symptom::StallUntilRestart(_))
             && ruling.validity() != Validity::Valid
     });
     let facts = ClockDoubts { doubts };

@@ -21,16 +21,14 @@ mod timing;
 mod unused_disks;
 
 use crate::custom::OperationKinds;
-use crate::evidence::{Evidence, RunRecord};
 use crate::finding::check::Check;
-use crate::finding::facts::{
-    ActiveFaults, ClassCount, FaultCoverage, FaultOutcome, UnconfirmedFault, Unhealed,
-};
+use crate::finding::facts::{ActiveFaults, ClassCount, FaultCoverage, FaultOutcome, Unhealed};
 use crate::plan::PlannedWorkers;
+use crate::timeline::{Fault, Outcome, Run, Timeline};
 use crate::verdict::AxisVerdict;
 use activity::Activity;
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
-use ordeal_nemesis::internal::{FaultEffect, FaultKind, FaultReport};
+use ordeal_nemesis::internal::FaultKind;
 use ordeal_workloads::pairing::Operation;
 use ordeal_workloads::workload::Workload;
 use request::TimedRequest;
@@ -44,11 +42,11 @@ pub(super) use data_failover::finding as data_failover;
 pub(super) use shards::finding as shards;
 pub(super) use situations::unreached;
 pub(super) use timing::check_failover as failover;
-pub(super) use unused_disks::{finding as unused_disks, tested_class};
+pub(super) use unused_disks::finding as unused_disks;
 
 /// The state of all coverage checks during one pass over a run's history.
 pub(super) struct Coverage<'a> {
-    evidence: &'a Evidence,
+    run: Run<'a>,
     workload: &'a dyn Workload,
     kinds: OperationKinds,
     pub(super) service: ServiceCoverage<'a>,
@@ -56,21 +54,21 @@ pub(super) struct Coverage<'a> {
 }
 
 impl<'a> Coverage<'a> {
-    pub(super) fn new(evidence: &'a Evidence, workload: &'a dyn Workload) -> Self {
+    pub(super) fn new(run: Run<'a>, workload: &'a dyn Workload) -> Self {
         Coverage {
-            evidence,
+            run,
             workload,
-            kinds: evidence.plan.clients.kinds(),
-            service: ServiceCoverage::new(evidence, workload.kinds().into_iter().collect()),
-            activity: Activity::new(evidence),
+            kinds: run.plan.clients.kinds(),
+            service: ServiceCoverage::new(run, workload.kinds().into_iter().collect()),
+            activity: Activity::new(run),
         }
     }
 
     /// Counts `operation`. Operations may arrive in any order. The harness's own probes and final
     /// reads are ignored.
     pub(super) fn record(&mut self, operation: &Operation) {
-        let plan = &self.evidence.plan;
-        let end = self.evidence.record.phases.healed.0;
+        let plan = self.run.plan;
+        let end = self.run.timeline.phases.healed;
         let workers = PlannedWorkers::of(plan);
         // A worker's process ids differ by multiples of the stride, so the remainder is its index.
         // The indexes beyond the workers belong to the harness.
@@ -119,48 +117,50 @@ pub(super) fn merge(findings: Vec<Finding>) -> AxisVerdict {
 /// An unhealed fault invalidates coverage, because it overlapped every later fault and so the run
 /// did not follow its plan.
 pub(super) fn faults(coverage: &Coverage<'_>) -> Finding {
-    let evidence = coverage.evidence;
+    let timeline = coverage.run.timeline;
     let series = rounds::classes(&coverage.service);
-    let records = &evidence.record.faults;
+    let faults = &timeline.faults;
 
     let missing = Vec::from_iter(lacking(&series, Round::is_confirmed).map(|class| class.subject));
     // A failed heal counts here even if it did not prevent the check of the recovery.
-    let unhealed = evidence.record.unhealed().or_else(|| {
-        let failed_heals = Unhealed::new(records, ActiveFaults::default());
-        (!failed_heals.faults.is_empty()).then_some(failed_heals)
+    let unhealed = timeline.recovery.unhealed.clone().or_else(|| {
+        let failed_heals = faults.iter().filter(|fault| !fault.is_healed);
+        let faults = Vec::from_iter(failed_heals.map(Fault::reference));
+        let active = ActiveFaults::default();
+        (!faults.is_empty()).then_some(Unhealed { faults, active })
     });
 
     let (validity, outcome) = if let Some(unhealed) = unhealed {
         (Validity::Invalid, FaultOutcome::NotHealed { unhealed })
-    } else if records.is_empty() {
+    } else if faults.is_empty() {
         (Validity::Valid, FaultOutcome::NonePlanned)
     } else if missing.is_empty() {
         (Validity::Valid, FaultOutcome::Confirmed)
-    } else if evidence.record.interrupted.is_some() {
+    } else if timeline.is_interrupted() {
         (Validity::Unknown, FaultOutcome::Interrupted { missing })
     } else {
         (Validity::Invalid, FaultOutcome::Unconfirmed { missing })
     };
 
     let facts = FaultCoverage {
-        classes: class_counts(&evidence.record),
+        classes: class_counts(faults),
         outcome,
-        short_time: timing::short_time(evidence),
+        short_time: timing::short_time(coverage.run),
     };
     let mut finding = faults_finding(validity, &facts);
 
-    let started = records
-        .iter()
-        .filter(|report| !timing::is_unstarted(evidence, report));
-    // A fault that an early stop has cut off never had the time to take effect.
     let is_interrupted = matches!(facts.outcome, FaultOutcome::Interrupted { .. });
-    let is_unconfirmed = |report: &FaultReport| match report.effect {
-        FaultEffect::Installed(_) => false,
-        FaultEffect::Skipped(_) | FaultEffect::NoEffect(_) => !is_interrupted,
-        FaultEffect::Indeterminate(_) => true,
-    };
-    let failed = started.filter(|report| is_unconfirmed(report) || !report.healed);
-    finding.anomalies = failed.map(fault_anomaly).collect();
+    for fault in faults.iter().filter(|fault| !fault.had_no_time) {
+        let is_unconfirmed = match fault.outcome {
+            Outcome::Confirmed => false,
+            // A fault that an early stop has cut off never had the time to take effect.
+            Outcome::Skipped | Outcome::NoEffect => !is_interrupted,
+            Outcome::Indeterminate => true,
+        };
+        if is_unconfirmed || !fault.is_healed {
+            finding.anomalies.push(fault_anomaly(fault));
+        }
+    }
     finding
 }
 
@@ -175,12 +175,11 @@ pub(super) fn faults_finding(validity: Validity, facts: &FaultCoverage) -> Findi
 }
 
 /// Counts the faults of each class. A power loss on unused disks is counted among the kills.
-fn class_counts(record: &RunRecord) -> BTreeMap<FaultKind, ClassCount> {
+fn class_counts(faults: &[Fault]) -> BTreeMap<FaultKind, ClassCount> {
     let mut counts: BTreeMap<FaultKind, ClassCount> = BTreeMap::new();
-    for report in &record.faults {
-        let tested = tested_class(report, record);
-        let class = tested.unwrap_or(report.planned.fault.class());
-        let count = counts.entry(class).or_default();
+    for fault in faults {
+        let tested = fault.tested_class();
+        let count = counts.entry(tested.unwrap_or(fault.class())).or_default();
         count.planned += 1;
         count.confirmed += usize::from(tested.is_some());
     }
@@ -188,41 +187,31 @@ fn class_counts(record: &RunRecord) -> BTreeMap<FaultKind, ClassCount> {
 }
 
 /// Returns the anomaly for a fault that was not confirmed or not healed.
-fn fault_anomaly(record: &FaultReport) -> Anomaly {
-    let kind = match (&record.effect, record.healed) {
+fn fault_anomaly(fault: &Fault) -> Anomaly {
+    let kind = match (fault.outcome, fault.is_healed) {
         // A failed heal takes precedence over the fault's effect.
-        (FaultEffect::Installed(_), _) | (_, false) => "fault_not_healed",
-        (FaultEffect::Skipped(_), true) => "fault_skipped",
-        (FaultEffect::NoEffect(_), true) => "fault_without_effect",
-        (FaultEffect::Indeterminate(_), true) => "fault_indeterminate",
+        (Outcome::Confirmed, _) | (_, false) => "fault_not_healed",
+        (Outcome::Skipped, true) => "fault_skipped",
+        (Outcome::NoEffect, true) => "fault_without_effect",
+        (Outcome::Indeterminate, true) => "fault_indeterminate",
     };
-    let mut anomaly = Anomaly::new(kind, &unconfirmed(record));
-    anomaly.nodes = record.nodes.iter().map(ToString::to_string).collect();
-    anomaly.faults = vec![record.planned.id.into()];
+    let mut anomaly = Anomaly::new(kind, &fault.as_unconfirmed());
+    anomaly.nodes = fault.nodes.iter().map(ToString::to_string).collect();
+    anomaly.faults = vec![fault.id.into()];
     anomaly
-}
-
-fn unconfirmed(record: &FaultReport) -> UnconfirmedFault {
-    UnconfirmedFault {
-        fault: record.into(),
-        effect: record.effect.clone(),
-        healed: record.healed,
-    }
 }
 
 /// Returns an unknown finding if a fault was to start at a trigger, such as a certain disk write,
 /// and was never confirmed. A step does not wait for its trigger, so no missed step shows this.
-pub(super) fn triggers(evidence: &Evidence) -> Option<Finding> {
-    let is_missed = |report: &&FaultReport| {
-        report.planned.fault.trigger.is_some() && !report.effect.is_installed()
-    };
-    let facts = unconfirmed(evidence.record.faults.iter().find(is_missed)?);
-    Some(Check::Triggers.finding(Validity::Unknown, &facts))
+pub(super) fn triggers(timeline: &Timeline) -> Option<Finding> {
+    let mut faults = timeline.faults.iter();
+    let missed = faults.find(|fault| fault.spec.trigger.is_some() && !fault.is_confirmed())?;
+    Some(Check::Triggers.finding(Validity::Unknown, &missed.as_unconfirmed()))
 }
 
 /// Reports the outcome of the closing steps, the leader changes and restarts that precede the final
 /// reads. The finding is only informative.
-pub(super) fn closing(evidence: &Evidence) -> Option<Finding> {
-    let closing = evidence.record.closing.as_ref()?;
+pub(super) fn closing(timeline: &Timeline) -> Option<Finding> {
+    let closing = timeline.closing.as_ref()?;
     Some(Check::Closing.finding(Validity::Valid, closing))
 }

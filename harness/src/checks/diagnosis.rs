@@ -31,6 +31,7 @@ pub(crate) use subject::{Subject, written_elements};
 use crate::finding::anomaly_kind::AnomalyKind;
 use crate::finding::axis::Axis;
 use crate::finding::details;
+use crate::timeline::operation::{Phase, phase};
 use crate::verdict::Verdict;
 use excerpt::Excerpt;
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
@@ -240,7 +241,7 @@ impl<'a> Diagnosis<'a> {
 
         // These checks report a write as stale only if another final read has it.
         let is_final_read_of_set =
-            |it: &Event| it.f == "read-set" && it.phase.as_deref() == Some("final");
+            |it: &Event| it.f == "read-set" && phase(it) == Phase::FinalReads;
         let is_of_set = excerpt.invocations(self.anomaly).any(is_final_read_of_set);
         if self.axis == Axis::Durability || is_of_set {
             self.kind = AnomalyKind::DivergentReads;

@@ -1,27 +1,27 @@
 //! Reduces the anomalies of a verdict to its distinct findings, and marks those that are known.
 //!
+//! Example: n1 crashes three times with one panic message, and then misses the recovery. That is
+//! one finding, with a count of three.
+//!
 //! An *incident* is the first anomaly of one object, together with its consequences. An
 //! *occurrence* is an incident or a reported error, reduced to the facts by which it is recognized.
 //! Occurrences with the same *signature*, which omits the details of the run, are one distinct
 //! finding. A finding is *known* if an *entry* of the user's list of accepted bugs covers it.
 
 use super::assertions::violations;
-use super::disturbances::downtime;
 use super::episodes::culprit;
 use super::excuses::crashes;
-use crate::evidence::Evidence;
 use crate::finding::anomaly_kind::AnomalyKind;
 use crate::finding::axis::Axis;
 use crate::finding::check::Check;
+use crate::finding::details;
 use crate::finding::facts::{Effect, FailedStep, Group, Incident, NodeEvent, Stall};
 use crate::finding::known::{KnownEntry, LogSearch, Occurrence};
 use crate::finding::signature::Signature;
-use crate::time::clock::nanos;
+use crate::timeline::{Fault, Interval, Run};
 use crate::verdict::{DistinctFinding, Exit, Verdict, WithKnown};
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
 use ordeal_checker::history::Time;
-use ordeal_nemesis::Node;
-use ordeal_nemesis::internal::Outage;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -58,11 +58,11 @@ struct LocatedIncident<'a> {
 /// the incidents of new findings to the front, so that reports start with those.
 pub(crate) fn identify_findings(
     verdict: &mut Verdict,
-    evidence: &Evidence,
+    run: Run<'_>,
     known: &[KnownEntry],
     search: LogSearch<'_>,
 ) {
-    let all = located_occurrences(verdict, evidence);
+    let all = located_occurrences(verdict, run);
     let entries = covering_entries(&all, known, search);
 
     let mut findings = Vec::<DistinctFinding>::new();
@@ -105,30 +105,29 @@ pub(crate) fn identify_findings(
         .count();
     if known_count > 0 {
         verdict.groups = new_ones_first(std::mem::take(&mut verdict.groups), &new_positions);
-        verdict.episode = culprit(verdict, evidence);
+        verdict.episode = culprit(verdict, run.timeline);
     }
 
     let are_all_known = known_count > 0 && known_count == findings.len();
     findings.truncate(FINDINGS_MAX);
     verdict.findings = findings;
-    verdict.with_known = are_all_known.then(|| status_with_known(verdict, has_begun(evidence)));
+    verdict.with_known = are_all_known.then(|| status_with_known(verdict, has_begun(run)));
 }
 
 /// Returns true if the run got as far as its faults.
-fn has_begun(evidence: &Evidence) -> bool {
-    let mut faults = evidence.record.faults.iter();
-    evidence.plan.possible_faults().faults.is_empty()
-        || faults.any(|fault| fault.effect.is_installed())
+fn has_begun(run: Run<'_>) -> bool {
+    let has_no_faults = run.plan.possible_faults().faults.is_empty();
+    has_no_faults || run.timeline.faults.iter().any(Fault::is_confirmed)
 }
 
 /// Returns the violations of `verdict` that no entry of `known` covers.
 pub(crate) fn new_occurrences(
     verdict: &Verdict,
-    evidence: &Evidence,
+    run: Run<'_>,
     known: &[KnownEntry],
     search: LogSearch<'_>,
 ) -> Vec<Occurrence> {
-    let all = located_occurrences(verdict, evidence);
+    let all = located_occurrences(verdict, run);
     let entries = covering_entries(&all, known, search);
     let new = all
         .into_iter()
@@ -227,7 +226,7 @@ pub(super) fn status_with_known(verdict: &Verdict, has_begun: bool) -> WithKnown
 }
 
 /// Returns the violations of `verdict` that are not a consequence of another, in reporting order.
-fn located_occurrences(verdict: &Verdict, evidence: &Evidence) -> Vec<Located> {
+fn located_occurrences(verdict: &Verdict, run: Run<'_>) -> Vec<Located> {
     if !matches!(verdict.exit(), Exit::Violated | Exit::NoProgress) {
         return Vec::new();
     }
@@ -241,7 +240,7 @@ fn located_occurrences(verdict: &Verdict, evidence: &Evidence) -> Vec<Located> {
             if finding.validity != Validity::Invalid || Check::FailedFsyncs.produced(finding) {
                 continue;
             }
-            all.extend(of_finding(verdict, axis, index, finding, evidence));
+            all.extend(of_finding(verdict, axis, index, finding, run));
         }
     }
 
@@ -256,7 +255,7 @@ fn of_finding(
     axis: Axis,
     index: usize,
     finding: &Finding,
-    evidence: &Evidence,
+    run: Run<'_>,
 ) -> Vec<Located> {
     let mut incidents = located_incidents(verdict);
     incidents.retain(|LocatedIncident { incident, .. }| {
@@ -281,7 +280,7 @@ fn of_finding(
     };
 
     // Crashes and errors that nodes reported are identified by their messages.
-    let reported = reported_errors(finding, evidence);
+    let reported = reported_errors(finding, run);
     if !reported.is_empty() {
         let errors = reported.into_iter();
         return errors
@@ -290,7 +289,7 @@ fn of_finding(
     }
 
     // A lack of service that a crash explains is not a second bug.
-    let is_consequence = |anomaly: &Anomaly| follows_from_crash(anomaly, evidence);
+    let is_consequence = |anomaly: &Anomaly| follows_from_crash(anomaly, run);
     if !finding.anomalies.is_empty() && finding.anomalies.iter().all(is_consequence) {
         return Vec::new();
     }
@@ -309,7 +308,7 @@ fn of_finding(
     // Otherwise each incident is an occurrence. There are none if all anomalies of the finding are
     // consequences of another check's.
     let located = incidents.into_iter().map(|entry| Located {
-        occurrence: of_incident(entry.incident, evidence),
+        occurrence: of_incident(entry.incident, run),
         axis,
         count: entry.count,
         position: Some(entry.position),
@@ -347,12 +346,8 @@ fn located_incidents(verdict: &Verdict) -> Vec<LocatedIncident<'_>> {
 
 /// Returns the occurrence of `incident`. Its fault classes are that of the proven cause, or else
 /// those of all faults that may have caused it.
-fn of_incident(incident: &Incident, evidence: &Evidence) -> Occurrence {
-    let class = |id: &u32| {
-        let mut faults = evidence.record.faults.iter();
-        let fault = faults.find(|fault| fault.planned.id == *id)?;
-        Some(fault.planned.fault.class().to_string())
-    };
+fn of_incident(incident: &Incident, run: Run<'_>) -> Occurrence {
+    let class = |id: &u32| Some(run.timeline.fault(*id)?.class().to_string());
     let cause = incident
         .cause
         .as_ref()
@@ -377,12 +372,12 @@ fn of_incident(incident: &Incident, evidence: &Evidence) -> Occurrence {
 
 /// Returns the anomalies of `finding` that have a message of their own, with their times. One group
 /// can hold several of them, and each message is another bug.
-fn reported_errors(finding: &Finding, evidence: &Evidence) -> Vec<(Signature, Time)> {
+fn reported_errors(finding: &Finding, run: Run<'_>) -> Vec<(Signature, Time)> {
     let kind_of = |anomaly: &Anomaly| AnomalyKind::named(&anomaly.kind);
     if finding.anomalies.first().map(kind_of) == Some(AnomalyKind::Crash) {
-        let crashes = crashes(evidence).into_iter();
+        let crashes = crashes(run).into_iter();
         return Vec::from_iter(
-            crashes.map(|crash| (Signature::of_crash(&crash.death), crash.time)),
+            crashes.map(|crash| (Signature::of_crash(&crash.process), crash.time)),
         );
     }
 
@@ -401,66 +396,66 @@ fn reported_errors(finding: &Finding, evidence: &Evidence) -> Vec<(Signature, Ti
 
     // This check lists only its first violations, and known ones must not hide the others.
     if Check::Assertions.produced(finding) && !errors.is_empty() {
-        let omitted = violations(evidence).into_iter().skip(errors.len());
+        let omitted = violations(run).into_iter().skip(errors.len());
         errors.extend(omitted.filter_map(|event| Some((Signature::of_event(event)?, event.time))));
     }
     errors
 }
 
 /// Returns true if `anomaly` is a lack of service that a crash explains.
-fn follows_from_crash(anomaly: &Anomaly, evidence: &Evidence) -> bool {
+fn follows_from_crash(anomaly: &Anomaly, run: Run<'_>) -> bool {
     match AnomalyKind::named(&anomaly.kind) {
-        AnomalyKind::NoRecovery => crash_prevented_recovery(anomaly, evidence),
-        AnomalyKind::Outage => crash_caused_outage(anomaly, evidence),
+        AnomalyKind::NoRecovery => crash_prevented_recovery(anomaly, run),
+        AnomalyKind::Outage => crash_caused_outage(anomaly, run),
         _ => false,
     }
 }
 
 /// Returns true if a node of `anomaly` crashed and stayed down, or if the cluster cannot serve
 /// without the nodes that did.
-fn crash_prevented_recovery(anomaly: &Anomaly, evidence: &Evidence) -> bool {
-    let has_stayed_down = |node: &Node| {
-        let mut statuses = evidence.record.statuses.iter();
-        let status = statuses.find(|status| status.node == node.to_string());
-        // Older runs did not record `has_exited`. A node without a role did not respond.
-        status.is_none_or(|status| status.has_exited.unwrap_or(status.role.is_none()))
-    };
-    let mut crashes = crashes(evidence);
+fn crash_prevented_recovery(anomaly: &Anomaly, run: Run<'_>) -> bool {
+    let mut crashes = crashes(run);
     if let Some(stall) = anomaly.details.get::<Stall>() {
-        crashes.retain(|crash| has_ended_with(&stall, crash.time, evidence));
+        // A stall is recorded only up to the last request that timed out before the crash.
+        let length = Duration::from_millis(stall.duration_ms) + run.plan.clients.op_timeout.0;
+        crashes.retain(|crash| {
+            Interval::at(stall.time)
+                .extended(length)
+                .contains(crash.time)
+        });
     }
-    let crashed = crashes.into_iter().map(|crash| crash.death.node);
-    let down = BTreeSet::from_iter(crashed.filter(has_stayed_down));
 
-    let topology = evidence.plan.cluster.topology();
-    let is_cluster_down = !topology.is_available(&down, &BTreeSet::new());
-    (down.iter()).any(|node| is_cluster_down || anomaly.nodes.contains(&node.to_string()))
-}
+    let mut down = BTreeSet::from_iter(crashes.iter().map(|crash| crash.process.node));
+    let statuses = &run.timeline.recovery.statuses;
+    down.retain(|node| statuses.get(node).is_none_or(|status| status.has_exited));
+    if down.is_empty() {
+        return false;
+    }
 
-/// Returns true if `stall` lasted until `time`. It is recorded only up to the last request that
-/// timed out before then.
-fn has_ended_with(stall: &Stall, time: Time, evidence: &Evidence) -> bool {
-    let length = Duration::from_millis(stall.duration_ms) + evidence.plan.clients.op_timeout.0;
-    (stall.time.0..=stall.time.0.saturating_add(nanos(length))).contains(&time.0)
+    let topology = run.plan.cluster.topology();
+    !topology.is_available(&down, &BTreeSet::new())
+        || details::nodes(anomaly).iter().any(|it| down.contains(it))
 }
 
 /// Returns true if a node that had crashed in the same episode was down during the outage.
-fn crash_caused_outage(anomaly: &Anomaly, evidence: &Evidence) -> bool {
-    let crashes = crashes(evidence);
-    let is_of_anomaly = |outage: &&Outage| {
-        let faults = outage.faults.iter().map(|id| u64::from(*id));
-        faults.eq(anomaly.faults.iter().copied())
-    };
-
-    evidence.record.episodes.iter().any(|episode| {
-        let Some(outage) = episode.outage.as_ref().filter(is_of_anomaly) else {
-            return false;
+fn crash_caused_outage(anomaly: &Anomaly, run: Run<'_>) -> bool {
+    let crashes = crashes(run);
+    for episode in &run.timeline.episodes {
+        let Some(outage) = &episode.outage else {
+            continue;
         };
-        crashes.iter().any(|crash| {
-            let (exit, comeback) = downtime(crash, evidence);
-            let is_in_episode = (episode.start_ns..=outage.end_ns).contains(&exit.0);
-            let was_down = comeback.0 >= outage.start_ns || crash.transition.is_some();
-            is_in_episode && was_down
-        })
-    })
+        let faults = outage.faults.iter().map(|id| u64::from(*id));
+        if !faults.eq(anomaly.faults.iter().copied()) {
+            continue; // The anomaly is about another outage.
+        }
+
+        let until_outage = Interval::new(episode.during.start, outage.during.last());
+        for crash in crashes.iter().filter(|it| until_outage.contains(it.time)) {
+            // A node that crashed during a membership change does not return by itself.
+            if crash.transition.is_some() || run.timeline.downtime(crash).overlaps(outage.during) {
+                return true;
+            }
+        }
+    }
+    false
 }

@@ -1,23 +1,24 @@
 //! The outages that episodes found, and the episode to which a violation belongs.
 //!
 //! An episode is a part of a run that repeats one fault situation, its *theme*. An outage is a long
-//! time without an answered write, under faults that left enough nodes to serve.
+//! time without an answered write, under faults that left enough nodes to serve. Example: the
+//! leader of three nodes is killed, and the other two elect none within the recovery bound.
 
 use super::ruling::worst;
 use super::survey::Survey;
 use super::symptom::Symptom;
-use crate::evidence::Evidence;
 use crate::finding::check::Check;
-use crate::finding::facts::{EpisodeOutage, EpisodeRef, FaultRef, Group, Outages};
+use crate::finding::facts::{EpisodeOutage, EpisodeRef, Group, Outages};
+use crate::time::clock::millis;
+use crate::timeline::{Fault, Run, Timeline};
 use crate::verdict::{Exit, Verdict};
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
 use ordeal_checker::history::Time;
-use ordeal_nemesis::Node;
 
 /// Reports the faults under which the cluster should have served and did not. If there are outages
 /// with different results, only the worst are reported.
 pub(super) fn outages(survey: &Survey<'_>) -> Option<Finding> {
-    let Evidence { record, plan, .. } = survey.evidence;
+    let Run { plan, timeline } = survey.run;
     let is_promised = plan.faults.availability().is_some();
     let mut found = survey.rulings_on(|symptom| match symptom {
         Symptom::Outage {
@@ -34,14 +35,14 @@ pub(super) fn outages(survey: &Survey<'_>) -> Option<Finding> {
     }
 
     let outages = Vec::from_iter(found.iter().map(|((episode, outage), ruling)| {
-        let faults = record.faults.iter();
-        let faults = faults.filter(|report| outage.faults.contains(&report.planned.id));
+        let faults = timeline.faults.iter();
+        let faults = faults.filter(|fault| outage.faults.contains(&fault.id));
         EpisodeOutage {
             theme: episode.theme.clone(),
             group: episode.shard.clone(),
-            time: Time(outage.start_ns),
-            duration_ms: outage.end_ns.saturating_sub(outage.start_ns) / 1_000_000,
-            faults: faults.map(FaultRef::from).collect(),
+            time: outage.during.start,
+            duration_ms: millis(outage.during.length()),
+            faults: faults.map(Fault::reference).collect(),
             overload: ruling.overload(),
         }
     }));
@@ -66,46 +67,27 @@ pub(super) fn outages(survey: &Survey<'_>) -> Option<Finding> {
 ///
 /// The group is dated by the fault that is proven to have caused it, or else by its first incident.
 /// Without either, the start of a stall is used, and as a last resort the end of the last episode.
-pub(super) fn culprit(verdict: &Verdict, evidence: &Evidence) -> Option<EpisodeRef> {
-    let episodes = &evidence.record.episodes;
-    let end_ns = episodes.last()?.end_ns;
+pub(super) fn culprit(verdict: &Verdict, timeline: &Timeline) -> Option<EpisodeRef> {
+    let end = timeline.episodes.last()?.during.last();
     if !matches!(verdict.exit(), Exit::Violated | Exit::NoProgress) {
         return None;
     }
     let began = |group: &Group| {
         let cause = group.incidents().find_map(|it| it.cause.as_ref());
-        let mut faults = evidence.record.faults.iter();
-        let fault = faults.find(|report| cause.is_some_and(|it| it.fault == report.planned.id));
-
-        let fault_window = fault.and_then(|report| report.window_ns);
-        let fault_start = fault_window.map(|(start, _)| start);
-        fault_start.or(group.first.time.map(|time| time.0))
+        let fault = cause.and_then(|cause| timeline.fault(cause.fault));
+        fault.and_then(Fault::start).or(group.first.time)
     };
     let time = verdict.groups.first().and_then(began);
-    let time = time.or_else(|| stall_start_ns(evidence)).unwrap_or(end_ns);
-    let episode = episodes
-        .iter()
-        .rfind(|episode| episode.start_ns <= time)
-        .unwrap_or(&episodes[0]);
-    Some(EpisodeRef {
-        number: episode.number,
-        theme: episode.theme.clone(),
-    })
+    let time = time.or_else(|| stall_start(timeline)).unwrap_or(end);
+    Some(timeline.episode_at(time)?.reference())
 }
 
 /// Returns the earliest time at which a node that missed the recovery stopped answering status
 /// polls for good. That can be many episodes before the end, because its peers may have kept
 /// serving.
-fn stall_start_ns(evidence: &Evidence) -> Option<u64> {
-    let fell_silent = |node: &Node| {
-        let name = node.to_string();
-        let last = evidence
-            .cluster
-            .iter()
-            .rfind(|change| change.node == name)?;
-        (last.role == "silent").then_some(last.time.0)
-    };
-    let stalls = evidence.record.stalled_groups.iter();
-    let silent = stalls.flat_map(|stall| &stall.silent);
-    silent.filter_map(fell_silent).min()
+fn stall_start(timeline: &Timeline) -> Option<Time> {
+    let shards = timeline.recovery.stalled_shards.iter();
+    let silent_nodes = shards.flat_map(|shard| &shard.silent);
+    let starts = silent_nodes.map(|node| timeline.statuses.silent_since(*node, Time(u64::MAX)));
+    starts.flatten().min()
 }

@@ -1,7 +1,9 @@
 //! Determines the fault classes, the situations and the workloads that a run did not exercise.
+//!
+//! Example: a run with `--nemesis kill` is valid, but says nothing about partitions.
 
-use super::coverage::{tested_class, unreached};
-use crate::evidence::Evidence;
+use super::coverage::unreached;
+use crate::timeline::{Fault, Run};
 use crate::verdict::NotExercised;
 use ordeal_nemesis::internal::FaultKind;
 use ordeal_workloads::pairing::Operation;
@@ -10,15 +12,15 @@ use std::collections::BTreeSet;
 
 /// The workloads that had a successful operation, collected in one pass over the history.
 pub(super) struct Exercised<'a> {
-    evidence: &'a Evidence,
+    run: Run<'a>,
     workload: &'a dyn Workload,
     served: BTreeSet<&'a str>,
 }
 
 impl<'a> Exercised<'a> {
-    pub(super) fn new(evidence: &'a Evidence, workload: &'a dyn Workload) -> Self {
+    pub(super) fn new(run: Run<'a>, workload: &'a dyn Workload) -> Self {
         Exercised {
-            evidence,
+            run,
             workload,
             served: BTreeSet::new(),
         }
@@ -29,15 +31,13 @@ impl<'a> Exercised<'a> {
             // A mix consists of several workloads, and `part` is the one that sent the operation.
             let part = self.workload.part_of(&operation.invocation);
             self.served
-                .insert(part.unwrap_or(self.evidence.plan.workload_name()));
+                .insert(part.unwrap_or(self.run.plan.workload_name()));
         }
     }
 
     pub(super) fn finish(self) -> NotExercised {
-        let plan = &self.evidence.plan;
-        let record = &self.evidence.record;
-        let faults = record.faults.iter();
-        let confirmed = BTreeSet::from_iter(faults.filter_map(|fault| tested_class(fault, record)));
+        let Run { plan, timeline } = self.run;
+        let confirmed = BTreeSet::from_iter(timeline.faults.iter().filter_map(Fault::tested_class));
 
         // Custom faults and upgrades can be missed only if the target defines some.
         let model = plan.cluster.model();
@@ -47,14 +47,12 @@ impl<'a> Exercised<'a> {
             _ => true,
         });
 
-        // If the plan does not say which workloads the target supports, the run's record does.
-        let declared = plan.cluster.declared_workloads();
-        let declared = declared.unwrap_or(&record.declared_workloads);
+        let declared = &timeline.clients.supported_workloads;
         let workloads = declared.iter().filter(|name| !name.is_mix());
         let workloads = workloads.filter(|name| !self.served.contains(name.as_str()));
         NotExercised {
             fault_classes: classes.filter(|class| !confirmed.contains(class)).collect(),
-            situations: unreached(self.evidence),
+            situations: unreached(self.run),
             workloads: workloads.map(ToString::to_string).collect(),
         }
     }

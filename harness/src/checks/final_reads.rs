@@ -1,4 +1,7 @@
 //! The `final_reads` check, for a run in which a fault was still active during the final reads.
+//!
+//! Example: a partition could not be healed, and no final read gets an answer. Nothing then shows
+//! whether the acknowledged writes have survived.
 
 use super::survey::Survey;
 use crate::finding::check::Check;
@@ -11,7 +14,7 @@ pub(super) fn check(survey: &Survey<'_>) -> Option<Finding> {
     let facts = FinalReads {
         answered: survey.outcomes.final_reads_ok,
         unanswered: survey.outcomes.final_reads_failed,
-        unhealed: survey.evidence.record.unhealed()?,
+        unhealed: survey.recovery.unhealed.clone()?,
     };
     let validity = match facts.answered {
         0 => Validity::Unknown,

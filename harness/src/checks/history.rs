@@ -3,26 +3,30 @@
 //! A system may declare a *loss window*: a time around a failure in which it may roll back what it
 //! has acknowledged. The operations that succeeded in that time are *at risk*. If a check fails, it
 //! is repeated with those operations treated as indeterminate, and the second result counts.
+//!
+//! Example: with a window of 1 s, a write that was acknowledged 0.3 s before a power loss may be
+//! missing. One that was acknowledged 5 s before it may not.
 
 use super::corrupt_reads::CorruptReads;
 use super::unsettled::FinalReads;
 use super::{History, Input};
 use crate::config::guarantees::Guarantees;
-use crate::config::span::Intervals;
-use crate::evidence::Evidence;
 use crate::failure::Failure;
 use crate::finding::check::Check;
 use crate::finding::facts::PermittedLosses;
+use crate::timeline::operation::{Phase, phase};
+use crate::timeline::{Interval, IntervalSet, Outcome, Run};
 use ordeal_checker::budget::Budget;
 use ordeal_checker::finding::{Finding, Validity};
 use ordeal_checker::history::{Event, EventKind, Process};
-use ordeal_nemesis::internal::{FaultEffect, FaultKind};
+use ordeal_nemesis::internal::FaultKind;
 use ordeal_workloads::catalogue::{found_nothing, kind_of};
 use ordeal_workloads::check::{CheckResult, HistoryCheck, check_all};
 use ordeal_workloads::workload::Workload;
 use ordeal_workloads::{Axis, Kind};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 /// The results of a workload's own checks.
 #[derive(Default)]
@@ -75,21 +79,14 @@ impl WorkloadResults {
 /// # Errors
 /// If the history cannot be read or is malformed.
 pub(crate) fn check_history(
-    evidence: &Evidence,
+    run: Run<'_>,
     history: History<'_>,
     workload: &dyn Workload,
     budget: &Budget,
 ) -> Result<WorkloadResults, Failure> {
-    let guarantees = &evidence.plan.checks.guarantees;
+    let guarantees = &run.plan.checks.guarantees;
     let doubted_codes = &BTreeSet::new();
-    check(
-        evidence,
-        history,
-        workload,
-        budget,
-        guarantees,
-        doubted_codes,
-    )
+    check(run, history, workload, budget, guarantees, doubted_codes)
 }
 
 /// Runs the checks of the run in `input` again, on `history` and for `guarantees`. The failures
@@ -104,20 +101,13 @@ pub(super) fn check_variant(
     guarantees: &Guarantees,
     doubted_codes: &BTreeSet<&str>,
 ) -> Result<WorkloadResults, Failure> {
-    let (evidence, workload) = (input.evidence, input.workload);
-    check(
-        evidence,
-        history,
-        workload,
-        budget,
-        guarantees,
-        doubted_codes,
-    )
+    let (run, workload) = (input.run, input.workload);
+    check(run, history, workload, budget, guarantees, doubted_codes)
 }
 
 /// Runs the checks. If the limit ended the wait for convergence, discounts what may be lag.
 fn check(
-    evidence: &Evidence,
+    run: Run<'_>,
     history: History<'_>,
     workload: &dyn Workload,
     budget: &Budget,
@@ -125,26 +115,16 @@ fn check(
     doubted_codes: &BTreeSet<&str>,
 ) -> Result<WorkloadResults, Failure> {
     let check = |history: History<'_>| {
-        check_with_loss_window(
-            evidence,
-            history,
-            workload,
-            budget,
-            guarantees,
-            doubted_codes,
-        )
+        check_with_loss_window(run, history, workload, budget, guarantees, doubted_codes)
     };
     let has_failed = |finding: &Finding| finding.validity == Validity::Invalid;
     let mut all = check(history)?;
-    let is_cut_short = evidence
-        .record
-        .convergence
-        .is_some_and(|it| it.is_cut_short);
+    let is_cut_short = run.timeline.convergence.is_some_and(|it| it.is_cut_short);
     if !is_cut_short || !all.all_findings().any(has_failed) {
         return Ok(all);
     }
 
-    let reads = FinalReads::of(evidence, history)?;
+    let reads = FinalReads::of(run.plan, history)?;
     let settled = check(&|| Ok(reads.hide_unsettled(history()?)))?;
     for ((_, result), (_, settled)) in all.results.iter_mut().zip(settled.results) {
         if has_failed(&result.finding) {
@@ -155,26 +135,26 @@ fn check(
 }
 
 fn check_with_loss_window(
-    evidence: &Evidence,
+    run: Run<'_>,
     history: History<'_>,
     workload: &dyn Workload,
     budget: &Budget,
     guarantees: &Guarantees,
     doubted_codes: &BTreeSet<&str>,
 ) -> Result<WorkloadResults, Failure> {
-    let plan = &evidence.plan;
+    let plan = run.plan;
     if !plan.capabilities().has_history {
         return Ok(WorkloadResults::default());
     }
 
     // Runs `checks` on a view of the history, whose fields explain `at_risk` and `kept`.
-    let run_checks = |checks: &[HistoryCheck], at_risk: &Intervals, kept: &BTreeSet<u64>| {
-        check_all(checks, budget, evidence.history.len(), || {
+    let run_checks = |checks: &[HistoryCheck], at_risk: &IntervalSet, kept: &BTreeSet<u64>| {
+        check_all(checks, budget, run.timeline.clients.events, || {
             let mut view = HistoryView {
                 at_risk,
                 kept,
                 doubted_codes,
-                splits_sessions: guarantees.needs_sessions() && !evidence.record.has_sessions,
+                splits_sessions: guarantees.needs_sessions() && !run.timeline.clients.keep_sessions,
                 splits: BTreeMap::new(),
             };
             Ok::<_, Failure>(history()?.map(move |event| Ok(view.rewrite(event?))))
@@ -182,7 +162,7 @@ fn check_with_loss_window(
     };
 
     let checks = guarantees.checks(workload);
-    let strict_results = run_checks(&checks, &Intervals::default(), &BTreeSet::new())?;
+    let strict_results = run_checks(&checks, &IntervalSet::default(), &BTreeSet::new())?;
     let mut results = Vec::from_iter(checks.iter().map(HistoryCheck::axis).zip(strict_results));
     let Some(window) = guarantees.loss_window else {
         return Ok(WorkloadResults::new(results));
@@ -194,8 +174,8 @@ fn check_with_loss_window(
     let failed_checks = Vec::from_iter(
         failed_checks.filter_map(|(check, result)| has_failed(result).then_some(check)),
     );
-    let at_risk = around_failures(evidence, crate::time::clock::nanos(window.0));
-    if failed_checks.is_empty() || at_risk.0.is_empty() {
+    let at_risk = around_failures(run, window.0);
+    if failed_checks.is_empty() || at_risk.is_empty() {
         return Ok(WorkloadResults::new(results));
     }
 
@@ -228,7 +208,7 @@ fn count_at_risk(
     name: &str,
     history: History<'_>,
     workload: &dyn Workload,
-    at_risk: &Intervals,
+    at_risk: &IntervalSet,
 ) -> Result<(PermittedLosses, BTreeSet<u64>), Failure> {
     let mut counts = PermittedLosses::default();
     let mut corrupt = CorruptReads::default();
@@ -237,7 +217,7 @@ fn count_at_risk(
         corrupt.observe(&event, workload.part_of(&event).unwrap_or(name));
         if is_revocable(&event) {
             counts.operations += 1;
-            if at_risk.contains(event.time.0) {
+            if at_risk.contains(event.time) {
                 counts.in_window += 1;
             }
         }
@@ -247,45 +227,39 @@ fn count_at_risk(
 
 /// Returns true for a success that a later failure could roll back.
 fn is_revocable(event: &Event) -> bool {
-    event.kind == EventKind::Ok && event.phase.as_deref() != Some("final")
+    event.kind == EventKind::Ok && phase(event) != Phase::FinalReads
 }
 
-/// Returns the times that are within `window` nanoseconds of a moment at which writes can be lost.
-fn around_failures(evidence: &Evidence, window: u64) -> Intervals {
-    let classes = &evidence.plan.checks.guarantees.loss_faults;
+/// Returns the times that are within `window` of a moment at which writes can be lost.
+fn around_failures(Run { plan, timeline }: Run<'_>, window: Duration) -> IntervalSet {
+    let classes = &plan.checks.guarantees.loss_faults;
     let mut moments = Vec::new();
-    for report in &evidence.record.faults {
-        let class = report.planned.fault.class();
-        let applies = classes.is_empty() || classes.contains(&class);
-        if !applies || matches!(report.effect, FaultEffect::NoEffect(_)) {
+    for fault in &timeline.faults {
+        let Some(held) = fault.held else { continue };
+        let applies = classes.is_empty() || classes.contains(&fault.class());
+        if !applies || fault.outcome == Outcome::NoEffect {
             continue;
         }
 
-        match (report.window_ns, class) {
-            (None, _) => {}
+        match fault.class() {
             // These kill processes at any time while they are active.
-            (Some(active), FaultKind::CrashLoop | FaultKind::StartKill | FaultKind::Memory) => {
-                moments.push(active);
-            }
+            FaultKind::CrashLoop | FaultKind::StartKill | FaultKind::Memory => moments.push(held),
             // Any other fault can lose writes only when it starts and when it is healed.
-            (Some((start, end)), _) => moments.extend([(start, start), (end, end)]),
+            _ => moments.extend([held.start, held.last()].map(Interval::at)),
         }
     }
 
     // Unless the guarantee names classes of faults, elections and crashes can lose writes too.
     if classes.is_empty() {
-        let statuses = evidence.cluster.iter().chain(&evidence.shards);
-        let leaders = statuses.filter(|seen| seen.role == "leader");
-        let changes = leaders.map(|seen| seen.time);
-        let changes = changes.filter(|time| *time >= evidence.record.phases.main);
-        let exits = evidence.record.deaths.iter();
-        let deaths = exits.filter(|exit| exit.transition.is_none());
-        let deaths = deaths.map(|death| death.time);
-        moments.extend(changes.chain(deaths).map(|time| (time.0, time.0)));
+        let elections = timeline.statuses.claims_to_lead();
+        let elections = elections.filter(|time| *time >= timeline.phases.main);
+        moments.extend(elections.map(Interval::at));
+
+        let crashes = timeline.exits.iter().filter(|it| it.transition.is_none());
+        moments.extend(crashes.map(|crash| Interval::at(crash.time)));
     }
 
-    let widen = |(from, to): (u64, u64)| (from.saturating_sub(window), to.saturating_add(window));
-    Intervals::merged(moments.into_iter().map(widen))
+    IntervalSet::from_iter(moments.into_iter().map(|moment| moment.widened(window)))
 }
 
 /// The distance between the ids of the processes into which one process is split.
@@ -294,7 +268,7 @@ const SPLIT_STRIDE: u64 = 1_000_000_000;
 /// The history as the checks see it.
 struct HistoryView<'a> {
     /// The periods in which a success counts as indeterminate.
-    at_risk: &'a Intervals,
+    at_risk: &'a IntervalSet,
     /// The `Event::index` of each success that is unchanged, even if it is at risk.
     kept: &'a BTreeSet<u64>,
     /// The error codes of the failures that count as indeterminate.
@@ -309,7 +283,7 @@ struct HistoryView<'a> {
 impl HistoryView<'_> {
     fn rewrite(&mut self, mut event: Event) -> Event {
         let mut ends_process = self.splits_sessions && event.kind == EventKind::Fail;
-        let is_at_risk = is_revocable(&event) && self.at_risk.contains(event.time.0);
+        let is_at_risk = is_revocable(&event) && self.at_risk.contains(event.time);
         if is_at_risk && !self.kept.contains(&event.index) {
             // A write becomes indeterminate, so its process must continue under a new id. A read
             // has no effect, so it can simply count as failed.
@@ -347,7 +321,7 @@ impl HistoryView<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ordeal_checker::history::{Outcome, Reason};
+    use ordeal_checker::history::{Outcome, Reason, Time};
     use ordeal_workloads::{Request, WorkloadName};
     use serde_json::json;
 
@@ -395,9 +369,9 @@ mod tests {
     #[test]
     fn rollback_is_permitted_only_within_the_window() {
         for name in WorkloadName::all().filter(|name| !name.is_mix()) {
-            let violations = |seed, period| {
+            let violations = |seed, (from, to)| {
                 let workload = name.build(3);
-                let at_risk = &Intervals(vec![period]);
+                let at_risk = &IntervalSet::from_iter([Interval::new(Time(from), Time(to))]);
                 let mut view = HistoryView {
                     at_risk,
                     kept: &BTreeSet::new(),

@@ -2,7 +2,7 @@
 //! `docs/verdicts.md` explains the checks.
 //!
 //! An axis is one category of a verdict, such as durability. The functions here read the `Survey`,
-//! which holds the run's evidence and the facts collected from its history.
+//! which holds the run's plan and timeline, and the facts collected from its history.
 
 use super::ruling::{Ruling, worst};
 use super::survey::{Observer, Survey};
@@ -150,7 +150,7 @@ pub(super) fn findings(
             Observed(_) => found.extend(survey.observed(check)),
             Fsyncs(axis) => {
                 let own = input.results.findings(axis).filter(|it| !may_be_lag(it));
-                let faults = &input.evidence.record.faults;
+                let faults = &input.run.timeline.faults;
                 found.extend(page_cache::finding(axis, own, faults, input.history)?);
             }
         }
@@ -165,7 +165,7 @@ pub(super) fn findings(
             } else {
                 Symptom::Violation(axis)
             };
-            let ruling = Ruling::on(symptom, survey.evidence);
+            let ruling = Ruling::on(symptom, survey.run);
             finding.validity = ruling.validity();
             rulings.push(ruling);
         }
@@ -208,7 +208,7 @@ fn knows_operations(survey: &Survey<'_>) -> bool {
 
 /// Returns true if the target may lose the writes that it acknowledged close to a failure.
 fn has_loss_window(survey: &Survey<'_>) -> bool {
-    has_history(survey) && survey.evidence.plan.checks.guarantees.loss_window.is_some()
+    has_history(survey) && survey.run.plan.checks.guarantees.loss_window.is_some()
 }
 
 /// Returns true if a fault could not be healed.
@@ -233,26 +233,25 @@ fn needs_only_polls(survey: &Survey<'_>) -> bool {
 
 /// Returns true if the run consists of episodes, which repeat their faults in recorded rounds.
 fn records_rounds(survey: &Survey<'_>) -> bool {
-    survey.evidence.plan.faults.pacing() == Pacing::Rounds
+    survey.run.plan.faults.pacing() == Pacing::Rounds
 }
 
 /// Returns true if the user wrote the steps, in a file or at a prompt, so that each one must run.
 fn needs_every_step(survey: &Survey<'_>) -> bool {
-    survey.evidence.plan.faults.source() != FaultSource::Nemesis
+    survey.run.plan.faults.source() != FaultSource::Nemesis
 }
 
 /// Returns true if a schedule ran to its end on a cluster that can be seen to replace its leader.
 fn must_fail_over(survey: &Survey<'_>) -> bool {
-    let plan = &survey.evidence.plan;
-    let record = &survey.evidence.record;
+    let plan = survey.run.plan;
     plan.faults.pacing() == Pacing::Clock
-        && record.interrupted.is_none()
+        && !survey.run.timeline.is_interrupted()
         && plan.cluster.has_visible_failover()
 }
 
 /// Returns true if the run plays the default episodes, which must make the data nodes fail over.
 fn is_default_run(survey: &Survey<'_>) -> bool {
-    survey.evidence.plan.faults.requires_data_failover()
+    survey.run.plan.faults.requires_data_failover()
 }
 
 /// Returns true if the plan asks for measurements of availability, messages or stability.
@@ -260,10 +259,10 @@ fn is_measured(survey: &Survey<'_>) -> bool {
     survey.measurements.is_some()
 }
 
-// Checks that take their result from the survey or from the evidence
+// Checks that take their result from the survey or from the timeline
 
 fn availability(survey: &Survey<'_>) -> Option<Finding> {
-    let has_faults = !survey.evidence.record.faults.is_empty();
+    let has_faults = !survey.run.timeline.faults.is_empty();
     survey.measurements.as_ref()?.availability(has_faults)
 }
 
@@ -278,7 +277,7 @@ fn stability(survey: &Survey<'_>) -> Option<Finding> {
 
 /// Returns the result of checking the nodes' protocol events during the run.
 fn trace(survey: &Survey<'_>) -> Option<Finding> {
-    let mut finding = survey.evidence.record.trace.clone()?;
+    let mut finding = survey.run.timeline.audit.finding.clone()?;
     // The checker lists violations after disk damage separately. The excuses decide if they count.
     let after_damage = survey.rulings_on(|symptom| {
         matches!(symptom, Symptom::ViolationAfterDamage { .. }).then_some(())
@@ -288,7 +287,7 @@ fn trace(survey: &Survey<'_>) -> Option<Finding> {
 }
 
 fn crash_points(survey: &Survey<'_>) -> Option<Finding> {
-    coverage::crash_points(&survey.evidence.record)
+    coverage::crash_points(survey.run.timeline)
 }
 
 fn permitted_losses(survey: &Survey<'_>) -> Option<Finding> {
@@ -300,7 +299,7 @@ fn faults(survey: &Survey<'_>) -> Finding {
 }
 
 fn unused_disks(survey: &Survey<'_>) -> Option<Finding> {
-    coverage::unused_disks(survey.evidence)
+    coverage::unused_disks(survey.run)
 }
 
 fn operations(survey: &Survey<'_>) -> Finding {
@@ -312,15 +311,15 @@ fn operations(survey: &Survey<'_>) -> Finding {
 }
 
 fn failover(survey: &Survey<'_>) -> Option<Finding> {
-    coverage::failover(survey.evidence)
+    coverage::failover(survey.run)
 }
 
 fn data_failover(survey: &Survey<'_>) -> Option<Finding> {
-    coverage::data_failover(survey.evidence)
+    coverage::data_failover(survey.run)
 }
 
 fn shards(survey: &Survey<'_>) -> Option<Finding> {
-    coverage::shards(survey.evidence)
+    coverage::shards(survey.run)
 }
 
 fn cut_short(survey: &Survey<'_>) -> Option<Finding> {
@@ -328,7 +327,7 @@ fn cut_short(survey: &Survey<'_>) -> Option<Finding> {
 }
 
 fn triggers(survey: &Survey<'_>) -> Option<Finding> {
-    coverage::triggers(survey.evidence)
+    coverage::triggers(survey.run.timeline)
 }
 
 fn episodes(survey: &Survey<'_>) -> Finding {
@@ -340,5 +339,5 @@ fn activity(survey: &Survey<'_>) -> Option<Finding> {
 }
 
 fn closing(survey: &Survey<'_>) -> Option<Finding> {
-    coverage::closing(survey.evidence)
+    coverage::closing(survey.run.timeline)
 }

@@ -1,26 +1,26 @@
 //! Reports a possible cause of missing writes or of a crash: data that a failed fsync left only in
 //! the page cache.
 //!
-//! Such data is readable but not on disk. A node that trusts it loses it at the next power loss.
+//! Example: an fsync of n2 fails at 5 s, and n2 carries on. Its data is readable but not on disk,
+//! so the power loss at 9 s destroys a write that was acknowledged at 7 s.
 
-use crate::evidence::NodeDeath;
 use crate::failure::Failure;
 use crate::finding::anomaly_kind::AnomalyKind;
 use crate::finding::check::Check;
 use crate::finding::facts::{CacheLoss, FailedFsyncs, LostFiles};
+use crate::timeline::{Fault, Interval, NodeExit};
 use ordeal_checker::finding::{Finding, Validity};
 use ordeal_checker::history::{Event, Time};
-use ordeal_nemesis::internal::{ActionSpec, FaultReport};
+use ordeal_nemesis::internal::ActionSpec;
 use ordeal_nemesis::{DiskFaultKind, Node};
 use ordeal_workloads::catalogue::kind_of;
 use ordeal_workloads::pairing::{Operation, Pairing};
 use ordeal_workloads::{Axis, Kind};
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::RangeInclusive;
+use std::time::Duration;
 
-/// The time after a restart in which a node is expected to notice that it lost data, in
-/// nanoseconds.
-const NOTICED_WITHIN_NS: u64 = 10_000_000_000;
+/// The time after a restart in which a node is expected to notice that it lost data.
+const NOTICED_WITHIN: Duration = Duration::from_secs(10);
 
 /// Returns a finding if the `findings` of `axis` show that a write is missing which was
 /// acknowledged between a node's failed fsync and its power loss.
@@ -32,7 +32,7 @@ const NOTICED_WITHIN_NS: u64 = 10_000_000_000;
 pub(super) fn finding<'a, I: Iterator<Item = Result<Event, Failure>>>(
     axis: Axis,
     findings: impl IntoIterator<Item = &'a Finding>,
-    faults: &[FaultReport],
+    faults: &[Fault],
     history: impl FnOnce() -> Result<I, Failure>,
 ) -> Result<Option<Finding>, Failure> {
     let invalid = findings
@@ -59,8 +59,8 @@ pub(super) fn finding<'a, I: Iterator<Item = Result<Event, Failure>>>(
     // loss, unless a read had already missed that write by then.
     let involved = candidates.into_iter().filter(|(_, at_risk)| {
         let is_involved = |write: &MissingWrite| {
-            at_risk.contains(&write.acknowledged)
-                && write.noticed.is_none_or(|noticed| noticed > *at_risk.end())
+            at_risk.contains(write.acknowledged)
+                && write.noticed.is_none_or(|noticed| noticed > at_risk.last())
         };
         missing.iter().any(is_involved)
     });
@@ -73,30 +73,24 @@ pub(super) fn finding<'a, I: Iterator<Item = Result<Event, Failure>>>(
 /// node on which an fsync had failed. This finding only suggests a cause, and so is valid: another
 /// finding reports the crash itself.
 pub(super) fn crash_finding(
-    crashes: &[&NodeDeath],
-    faults: &[FaultReport],
+    crashes: &[&NodeExit],
+    faults: &[Fault],
     lost_files: &[LostFiles],
 ) -> Option<Finding> {
-    let is_involved = |loss: &CacheLoss| {
+    let mut losses = Vec::new();
+    for (loss, _) in cache_losses(faults) {
         let mut lost = lost_files.iter();
-        let has_lost_files =
-            lost.any(|lost| (lost.fault, lost.node) == (loss.power_loss_fault, loss.node));
-        let power_loss = faults
-            .iter()
-            .find(|report| report.planned.id == loss.power_loss_fault);
-        let has_crashed = |(from, to): (u64, u64)| {
-            let period = from..=to.saturating_add(NOTICED_WITHIN_NS);
-            let mut crashes = crashes.iter();
-            crashes.any(|crash| crash.death.node == loss.node && period.contains(&crash.time.0))
-        };
-        has_lost_files
-            && power_loss
-                .and_then(|report| report.window_ns)
-                .is_some_and(has_crashed)
-    };
+        if !lost.any(|lost| (lost.fault, lost.node) == (loss.power_loss_fault, loss.node)) {
+            continue; // The power loss destroyed nothing on this node.
+        }
 
-    let losses = cache_losses(faults).into_iter().map(|(loss, _)| loss);
-    let losses: Vec<CacheLoss> = losses.filter(is_involved).collect();
+        let power_loss = faults.iter().find(|it| it.id == loss.power_loss_fault);
+        let restart = power_loss?.held?.extended(NOTICED_WITHIN);
+        let mut own_crashes = crashes.iter().filter(|it| it.process.node == loss.node);
+        if own_crashes.any(|crash| restart.contains(crash.time)) {
+            losses.push(loss);
+        }
+    }
     (!losses.is_empty())
         .then(|| Check::FailedFsyncs.finding(Validity::Valid, &FailedFsyncs { losses }))
 }
@@ -186,38 +180,39 @@ fn reverted_write(read: &Operation, writes: &[RegisterWrite]) -> Option<MissingW
 
 /// Pairs each node on which an fsync failed with its next power loss, and returns the period
 /// between the starts of the two faults.
-fn cache_losses(records: &[FaultReport]) -> Vec<(CacheLoss, RangeInclusive<Time>)> {
-    let is_fsync_error = |record: &FaultReport| match &record.planned.fault.action {
-        ActionSpec::Disk(fault) => fault.ailment == DiskFaultKind::FsyncError,
-        _ => false,
-    };
-    let started = || {
-        records
-            .iter()
-            .filter_map(|report| Some((Time(report.window_ns?.0), report)))
-    };
-
+fn cache_losses(faults: &[Fault]) -> Vec<(CacheLoss, Interval)> {
     let mut losses = Vec::new();
-    for (from, failure) in started().filter(|(_, record)| is_fsync_error(record)) {
-        // `met_by` lists the node and pid of each process that got the fsync error.
-        let nodes: BTreeSet<Node> = failure.met_by.iter().map(|(node, _)| *node).collect();
-        for node in nodes {
-            let power_losses = started().filter(|(at, record)| {
-                matches!(record.planned.fault.action, ActionSpec::PowerLoss(_))
-                    && *at > from
-                    && record.nodes.contains(&node)
-            });
-            if let Some((to, power_loss)) = power_losses.min_by_key(|(at, _)| *at) {
+    for failure in faults.iter().filter(|fault| is_fsync_error(fault)) {
+        let Some(start) = failure.start() else {
+            continue;
+        };
+        for node in BTreeSet::from_iter(failure.exposed.iter().map(|process| process.node)) {
+            if let Some((power_loss, end)) = next_power_loss(faults, node, start) {
                 let loss = CacheLoss {
                     node,
-                    fsync_fault: failure.planned.id,
-                    power_loss_fault: power_loss.planned.id,
+                    fsync_fault: failure.id,
+                    power_loss_fault: power_loss.id,
                 };
-                losses.push((loss, from..=to));
+                losses.push((loss, Interval::new(start, end)));
             }
         }
     }
     losses
+}
+
+fn is_fsync_error(fault: &Fault) -> bool {
+    matches!(&fault.spec.action, ActionSpec::Disk(it) if it.ailment == DiskFaultKind::FsyncError)
+}
+
+/// Returns the first power loss of `node` after `time`, and its start.
+fn next_power_loss(faults: &[Fault], node: Node, time: Time) -> Option<(&Fault, Time)> {
+    let started = faults.iter().filter_map(|it| Some((it, it.start()?)));
+    let later = started.filter(|(fault, start)| {
+        matches!(fault.spec.action, ActionSpec::PowerLoss(_))
+            && fault.nodes.contains(&node)
+            && *start > time
+    });
+    later.min_by_key(|(_, start)| *start)
 }
 
 #[cfg(test)]
@@ -227,11 +222,11 @@ mod tests {
     use ordeal_checker::finding::Anomaly;
     use serde_json::{Value, json};
 
-    fn record(id: u32, at: u64, fault: &str) -> FaultReport {
+    fn record(id: u32, at: u64, fault: &str) -> Fault {
         let mut record = crate::tests::record(fault, (at, at + 1));
         record.planned.id = id;
         record.met_by = vec![(Node(2), 7)];
-        record
+        Fault::of(&record)
     }
 
     /// Returns the hint for a history that writes 1 at time 10 and 2 at time 20, and reads `seen`
@@ -284,7 +279,7 @@ mod tests {
         assert!(!has_hint(2, 25, &[]), "the power loss destroyed nothing");
         assert!(!has_hint(3, 25, &lost), "another node crashed");
         assert!(!has_hint(2, 15, &lost), "the crash came first");
-        assert!(!has_hint(2, 2 * NOTICED_WITHIN_NS, &lost));
+        assert!(!has_hint(2, 20 * crate::tests::SECOND, &lost));
     }
 
     #[test]

@@ -1,6 +1,8 @@
 //! The progress checks: every node must recover within a time limit after the last heal, and no
 //! node may stall or exit unexpectedly.
 //!
+//! Example: n2 panics at 12 s, and the other nodes keep serving. The run fails anyway.
+//!
 //! The failures have already been detected and looked up in the table of excuses. Each function
 //! here turns the resulting *rulings* on one kind of failure into a finding.
 
@@ -9,9 +11,10 @@ use super::page_cache;
 use super::ruling::worst;
 use super::survey::Survey;
 use super::symptom::{Scope, Symptom};
-use crate::evidence::NodeDeath;
 use crate::finding::check::Check;
 use crate::finding::facts::{Crashes, NodeCrash, ProbeCutShort, Stall, StalledGroups, Stalls};
+use crate::time::clock::millis;
+use crate::timeline::NodeExit;
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
 
 /// Checks that every node served a write and a read in time after the last heal.
@@ -35,7 +38,7 @@ pub(super) fn groups(survey: &Survey<'_>) -> Option<Finding> {
     let mut rulings = survey.rulings.iter();
     let ruling = rulings.find(|ruling| matches!(ruling.symptom, Symptom::StalledGroups { .. }))?;
 
-    let groups = &survey.evidence.record.stalled_groups;
+    let groups = &survey.run.timeline.recovery.stalled_shards;
     let validity = ruling.validity();
     let mut finding = Check::Groups.finding(
         validity,
@@ -66,8 +69,8 @@ pub(super) fn stalls(survey: &Survey<'_>) -> Option<Finding> {
 
     let stalls = Vec::from_iter(found.iter().map(|(silence, _)| Stall {
         node: silence.node,
-        time: silence.since,
-        duration_ms: silence.until.0.saturating_sub(silence.since.0) / 1_000_000,
+        time: silence.during.start,
+        duration_ms: millis(silence.during.length()),
         is_of_writes: silence.scope != Scope::Requests,
         group: silence.scope.group().map(str::to_owned),
     }));
@@ -93,27 +96,27 @@ pub(super) fn deaths(survey: &Survey<'_>) -> Option<Finding> {
         return None;
     }
 
-    let deaths = crashes(survey.evidence);
-    let anomaly = |node_death: &&NodeDeath| {
-        let NodeDeath { time, death, .. } = node_death;
-        let facts = NodeCrash {
-            node: death.node,
-            time: *time,
-            status: death.status.clone(),
-            output: death.into(),
-        };
-        let mut anomaly = Anomaly::new("unplanned_death", &facts);
-        anomaly.nodes = vec![death.node.to_string()];
-        anomaly
-    };
-    let nodes = deaths.iter().map(|crash| crash.death.node).collect();
+    let crashes = crashes(survey.run);
+    let nodes = crashes.iter().map(|crash| crash.process.node).collect();
     let mut finding = Check::UnplannedDeaths.finding(validity, &Crashes { nodes });
-    finding.anomalies = deaths.iter().map(anomaly).collect();
+    finding.anomalies = crashes.into_iter().map(crash_anomaly).collect();
     Some(finding)
 }
 
+fn crash_anomaly(NodeExit { time, process, .. }: &NodeExit) -> Anomaly {
+    let facts = NodeCrash {
+        node: process.node,
+        time: *time,
+        status: process.status.clone(),
+        output: process.into(),
+    };
+    let mut anomaly = Anomaly::new("unplanned_death", &facts);
+    anomaly.nodes = vec![process.node.to_string()];
+    anomaly
+}
+
 /// Returns a finding if a failed fsync may have caused an unexpected exit.
-pub(super) fn crash_cause(&Survey { evidence, .. }: &Survey<'_>) -> Option<Finding> {
-    let record = &evidence.record;
-    page_cache::crash_finding(&crashes(evidence), &record.faults, &record.lost_files)
+pub(super) fn crash_cause(&Survey { run, .. }: &Survey<'_>) -> Option<Finding> {
+    let timeline = run.timeline;
+    page_cache::crash_finding(&crashes(run), &timeline.faults, &timeline.disks.lost_files)
 }

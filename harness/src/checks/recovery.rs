@@ -19,17 +19,16 @@ mod tracker;
 use super::excuses::{Ground, crashes};
 use super::ruling::Ruling;
 use super::symptom::Symptom;
-use crate::evidence::Evidence;
 use crate::finding::check::Check;
 use crate::finding::facts::{
     NoRecovery, NodeDiagnosis, Overload, Promptness, RecoveryOutcome, RecoverySummary, Unhealed,
 };
 use crate::time::clock::millis;
+use crate::timeline::{Interval, Run, operation};
 use diagnosis::Diagnosis;
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
 use ordeal_checker::history::Time;
 use ordeal_nemesis::Node;
-use ordeal_nemesis::internal::{Confirmation, FaultReport};
 use ordeal_workloads::Request;
 use ordeal_workloads::pairing::Operation;
 use serde_json::json;
@@ -67,66 +66,53 @@ pub(crate) struct NodeRecovery {
     pub(crate) promptness: Promptness,
 }
 
-/// Returns how long TCP's retransmission backoff outlasted a partition. It is measured only if the
-/// kernel does not bound the backoff.
-pub(crate) fn backoff_ms(record: &FaultReport) -> Option<u64> {
-    // These are the confirmations of faults that cut links, and so count dropped packets.
-    match record.effect.proof() {
-        Some(Confirmation::Cut(dropped) | Confirmation::AskedAlone { dropped, .. }) => {
-            dropped.resumed_after_ms
-        }
-        _ => None,
-    }
-}
-
 /// The state of the `recovery` check during one pass over a run's history.
 pub(super) struct RecoveryObserver<'a> {
-    evidence: &'a Evidence,
+    run: Run<'a>,
     recovery: RecoveryTracker<'a>,
     diagnosis: Diagnosis<'a>,
 }
 
 impl<'a> RecoveryObserver<'a> {
     /// Starts a pass. `probe` holds the write and the read that a node must serve.
-    pub(super) fn new(evidence: &'a Evidence, probe: &'a [Request; 2]) -> Self {
-        let plan = &evidence.plan;
+    pub(super) fn new(run: Run<'a>, probe: &'a [Request; 2]) -> Self {
+        let Run { plan, timeline } = run;
         let kinds = probe
             .each_ref()
             .map(|request| ProbedKind::of(request, plan));
-        let last_heal = evidence.record.phases.last_heal;
-        let bound = evidence.record.recovery_bound(plan.phases.recovery_bound.0);
+        let (last_heal, bound) = (timeline.phases.last_heal, timeline.recovery.bound);
         RecoveryObserver {
-            evidence,
+            run,
             recovery: RecoveryTracker::after(last_heal, kinds, plan.clients.kinds(), bound),
-            diagnosis: Diagnosis::new(&evidence.record),
+            diagnosis: Diagnosis::new(timeline),
         }
     }
 
     pub(super) fn record(&mut self, operation: &Operation) {
         self.recovery.record(operation);
-        let node = operation.invocation.node.as_deref();
+        let node = operation::node(&operation.invocation);
         let has_served = node.is_some_and(|node| self.recovery.has_served(node));
         self.diagnosis.record(operation, has_served);
     }
 
     pub(super) fn finish(self) -> Recovery {
-        let record = &self.evidence.record;
-        let phases = &record.phases;
-        let probed_for =
-            Duration::from_nanos(phases.recovered.0.saturating_sub(phases.last_heal.0));
-        let nodes = (1..=record.served.len()).map(|number| format!("n{number}"));
-        let from_history = self.recovery.finish(&record.served).probed_for(probed_for);
+        let timeline = self.run.timeline;
+        let served = &timeline.recovery.served;
+        let probe = Interval::new(timeline.phases.last_heal, timeline.phases.recovered);
+        let backoffs = timeline.faults.iter().filter_map(|it| it.tcp_backoff);
+
+        let from_history = self.recovery.finish(served).probed_for(probe.length());
         let mut recovery = Recovery {
-            diagnoses: nodes.map(|node| self.diagnosis.diagnose(&node)).collect(),
-            backoff_ms: record.faults.iter().filter_map(backoff_ms).max(),
-            unhealed: record.unhealed(),
+            diagnoses: Vec::from_iter(served.keys().map(|node| self.diagnosis.diagnose(*node))),
+            backoff_ms: backoffs.max().map(millis),
+            unhealed: timeline.recovery.unhealed.clone(),
             ..from_history
         };
 
         // If so many nodes crashed that the rest could not serve, the run ended without waiting for
         // a recovery. The surviving nodes thus had no chance to serve, and must not be blamed.
-        if record.has_died_out {
-            recovery.mark_survivors_untested(self.evidence);
+        if timeline.recovery.has_died_out {
+            recovery.mark_survivors_untested(self.run);
         }
         recovery
     }
@@ -134,10 +120,10 @@ impl<'a> RecoveryObserver<'a> {
 
 impl Recovery {
     /// Marks the recovery of each node that did not crash as untested.
-    fn mark_survivors_untested(&mut self, evidence: &Evidence) {
-        let crashes = crashes(evidence);
+    fn mark_survivors_untested(&mut self, run: Run<'_>) {
+        let crashes = crashes(run);
         for (node, recovery) in (1..).map(Node).zip(&mut self.nodes) {
-            if crashes.iter().all(|exit| exit.death.node != node) {
+            if crashes.iter().all(|exit| exit.process.node != node) {
                 recovery.promptness = Promptness::Untested;
             }
         }
@@ -308,9 +294,11 @@ mod tests {
         let Some(symptom) = recovery.symptom(Time(0)) else {
             return recovery.finding_without_failure();
         };
-        let mut evidence = crate::tests::evidence();
-        evidence.record = Default::default();
-        recovery.finding_of_failure(&Ruling::on(symptom, &evidence))
+        let run = Run {
+            plan: &crate::tests::evidence().plan,
+            timeline: &Default::default(),
+        };
+        recovery.finding_of_failure(&Ruling::on(symptom, run))
     }
 
     #[test]

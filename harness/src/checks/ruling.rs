@@ -2,8 +2,8 @@
 
 use super::excuses::{Circumstances, Excuse, Ground};
 use super::symptom::Symptom;
-use crate::evidence::Evidence;
 use crate::finding::facts::{AppliedExcuse, Effect, Overload};
+use crate::timeline::Run;
 use ordeal_checker::finding::Validity;
 
 /// A failure, and the excuse that applies to it.
@@ -14,8 +14,8 @@ pub(super) struct Ruling<'a> {
 }
 
 impl<'a> Ruling<'a> {
-    pub(super) fn on(symptom: Symptom<'a>, evidence: &Evidence) -> Self {
-        let excuse = Circumstances::after_run(evidence).first_excuse(symptom);
+    pub(super) fn on(symptom: Symptom<'a>, run: Run<'_>) -> Self {
+        let excuse = Circumstances::after_run(run).first_excuse(symptom);
         Ruling { symptom, excuse }
     }
 

@@ -1,14 +1,14 @@
 //! Finds stalls: periods without faults in which a node answered no request for as long as the
 //! recovery bound, the time limit for serving again after a heal.
 //!
-//! The `recovery` check sees only the time after the last heal. A node can hang at any other time
-//! too, and a later kill can end that hang before the check would notice it.
+//! Example: n3 hangs after the second of five episodes, and a kill in the fourth ends that. The
+//! `recovery` check sees only the time after the last heal, and so would miss it.
 
-use super::disturbances::Disturbances;
+use super::disturbances::disturbances;
 use super::excuses::Circumstances;
 use super::symptom::{Scope, Silence, Symptom};
-use crate::evidence::Evidence;
-use crate::time::clock::nanos;
+use crate::timeline::operation::{self, Phase, phase};
+use crate::timeline::{Interval, IntervalSet, Run};
 use ordeal_checker::history::Time;
 use ordeal_nemesis::Node;
 use ordeal_workloads::internal::is_declined;
@@ -19,8 +19,8 @@ use std::collections::BTreeMap;
 
 /// The state of the search during one pass over a run's history.
 pub(super) struct StallObserver<'a> {
-    evidence: &'a Evidence,
-    disturbances: Disturbances,
+    run: Run<'a>,
+    disturbances: IntervalSet,
     /// The group that holds each key, if the target has groups.
     homes: BTreeMap<u64, &'a str>,
     /// The current run of unanswered requests of each node, in each scope in which it has ever
@@ -31,16 +31,16 @@ pub(super) struct StallObserver<'a> {
 }
 
 impl<'a> StallObserver<'a> {
-    pub(super) fn new(evidence: &'a Evidence) -> Self {
+    pub(super) fn new(run: Run<'a>) -> Self {
         let mut homes = BTreeMap::new();
-        for (group, keys) in &evidence.record.keys_of_groups {
+        for (group, keys) in &run.timeline.keys_of_shards {
             homes.extend(keys.iter().map(|key| (*key, group.as_str())));
         }
 
         StallObserver {
-            evidence,
+            run,
             homes,
-            disturbances: Disturbances::of(evidence),
+            disturbances: disturbances(run.timeline),
             current: BTreeMap::new(),
             stalls: BTreeMap::new(),
         }
@@ -49,12 +49,12 @@ impl<'a> StallObserver<'a> {
     /// Takes the next `operation`, in the order of completion.
     pub(super) fn record(&mut self, operation: &Operation) {
         let invocation = &operation.invocation;
-        let node = invocation.node.as_deref().and_then(|it| it.parse().ok());
+        let node = operation::node(invocation);
         let (Some(node), Some(completion)) = (node, &operation.completion) else {
             return;
         };
 
-        let kinds = self.evidence.plan.clients.kinds();
+        let kinds = self.run.plan.clients.kinds();
         let is_write = kinds.kind(&invocation.f, &invocation.value) == Kind::Write;
         let is_answered = operation.success().is_some() || is_declined(completion);
 
@@ -63,7 +63,7 @@ impl<'a> StallObserver<'a> {
         // sends to probe the final recovery are judged by the `recovery` check.
         let may_be_refusal =
             is_write && (kinds.is_custom() || Request::may_be_declined(&invocation.f));
-        let is_probe = invocation.phase.as_deref() == Some("recovery");
+        let is_probe = phase(invocation) == Phase::Probe;
         if !is_answered && (is_probe || may_be_refusal && operation.has_failed()) {
             return;
         }
@@ -78,13 +78,12 @@ impl<'a> StallObserver<'a> {
         }
 
         // A client may turn to the leader, whose answer then shows that it is not silent either.
-        let responder = completion.node.as_deref().and_then(|it| it.parse().ok());
+        let responder = operation::node(completion);
         for scope in scopes {
             let request = Silence {
                 node,
                 scope,
-                since: invocation.time,
-                until: completion.time,
+                during: operation::during(operation),
             };
             if is_answered {
                 self.end_silence(request);
@@ -98,65 +97,61 @@ impl<'a> StallObserver<'a> {
 
     /// Restarts the node's silence, with a length of zero, at the end of an `answered` request.
     fn end_silence(&mut self, answered: Silence<'a>) {
-        let since = answered.until;
+        let during = Interval::at(answered.during.last());
         let key = (answered.node, answered.scope);
-        self.current.insert(key, Silence { since, ..answered });
+        self.current.insert(key, Silence { during, ..answered });
     }
 
     /// Adds an `unanswered` request to the node's silence, and records a stall if the silence has
     /// become too long.
     fn extend_silence(&mut self, unanswered: Silence<'a>) {
-        let plan = &self.evidence.plan;
+        let plan = self.run.plan;
         let key = (unanswered.node, unanswered.scope);
         let Some(silence) = self.current.get_mut(&key) else {
             return;
         };
-        if self
-            .disturbances
-            .overlap(unanswered.since, unanswered.until)
-        {
+        let request = unanswered.during;
+        if self.disturbances.overlaps(request) {
             return;
         }
 
         // The silence starts over after a disturbance, such as a fault, which may have caused it.
         // It also does after a long gap between requests, in which the node may have been able to
         // answer.
-        let gap_ns = unanswered.since.0.saturating_sub(silence.until.0);
-        if gap_ns > nanos(plan.clients.op_timeout.0)
-            || self.disturbances.overlap(silence.since, unanswered.until)
-        {
-            silence.since = unanswered.since;
+        let gap = Interval::new(silence.during.last(), request.start).length();
+        let so_far = Interval::new(silence.during.start, request.last());
+        if gap > plan.clients.op_timeout.0 || self.disturbances.overlaps(so_far) {
+            silence.during.start = request.start;
         }
-        silence.until = silence.until.max(unanswered.until);
+        silence.during.end = silence.during.end.max(request.end);
 
-        let bound = plan.phases.recovery_bound.0;
-        if silence.until.0.saturating_sub(silence.since.0) >= nanos(bound) {
-            self.stalls.insert((key.0, key.1, silence.since), *silence);
+        if silence.during.length() >= plan.phases.recovery_bound.0 {
+            let start = silence.during.start;
+            self.stalls.insert((key.0, key.1, start), *silence);
         }
     }
 
     /// Returns the stalls in the order of time. If the run `has_missed_recovery`, the stalls that
     /// lasted beyond the last heal are omitted, because they are that same failure.
     pub(super) fn finish(self, has_missed_recovery: bool) -> Vec<Symptom<'a>> {
-        let last_heal = self.evidence.record.phases.last_heal;
+        let last_heal = self.run.timeline.phases.last_heal;
         let mut stalls = Vec::from_iter(self.stalls.values().copied());
-        stalls.retain(|stall| !(has_missed_recovery && stall.until > last_heal));
+        stalls.retain(|stall| !(has_missed_recovery && stall.during.last() > last_heal));
 
         // A stall implies those of the narrower scopes, so only the widest is reported. One with an
         // excuse must not replace a longer one without.
-        let circumstances = Circumstances::after_run(self.evidence);
+        let circumstances = Circumstances::after_run(self.run);
         let is_certain =
             |stall: &Silence<'a>| !circumstances.has_excuse_for(Symptom::Stall(*stall));
         let is_part_of = |part: &Silence<'a>, whole: &Silence<'a>| {
-            let overlaps = part.since <= whole.until && whole.since <= part.until;
             whole.scope.is_wider_than(part.scope)
                 && part.node == whole.node
-                && overlaps
+                && part.during.overlaps(whole.during)
                 && (is_certain(whole) || !is_certain(part))
         };
         stalls.retain(|part| !self.stalls.values().any(|whole| is_part_of(part, whole)));
 
-        stalls.sort_by_key(|stall| stall.since);
+        stalls.sort_by_key(|stall| stall.during.start);
         Vec::from_iter(stalls.into_iter().map(Symptom::Stall))
     }
 }

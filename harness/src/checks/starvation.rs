@@ -1,5 +1,7 @@
-//! The `starvation` check. If the nodes lacked the CPU time to converge before the final reads,
-//! those reads may miss writes that are not lost, so durability is undecided.
+//! The `starvation` check.
+//!
+//! Example: a replica gets almost no CPU time, and has not caught up by the final reads. Those may
+//! then miss writes that are not lost, so durability is undecided.
 
 use super::survey::Survey;
 use crate::finding::check::Check;
@@ -10,7 +12,7 @@ use std::fmt::{self, Display};
 
 /// Returns a finding if the replicas did not come to agree, and the machine was overloaded.
 pub(super) fn check(survey: &Survey<'_>) -> Option<Finding> {
-    let overload = survey.evidence.record.starvation_in_convergence()?;
+    let overload = survey.run.timeline.starvation_in_convergence?;
     let facts = StarvedConvergence { overload };
     Some(Check::StarvedConvergence.finding(Validity::Unknown, &facts))
 }

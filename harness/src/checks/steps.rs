@@ -1,33 +1,23 @@
 //! Turns the outcomes of a scenario's or an episode's steps into findings.
 //!
-//! A step is *missed* if it could not be carried out. The scenario then did not run as written,
-//! which affects coverage. An `expect` step *fails* if the target does not behave as expected,
-//! which affects progress.
+//! Example: no leader appears. `wait leader` is then *missed*: the scenario did not run as written,
+//! which affects coverage. `expect leader` *fails*: the target did not behave as expected, which
+//! affects progress.
 
 use super::ruling::worst;
 use super::survey::Survey;
-use super::symptom::{Symptom, planned_step};
+use super::symptom::Symptom;
 use crate::finding::check::Check;
 use crate::finding::facts::{Expectations, FailedStep, ScenarioOutcome, ScenarioProgress};
+use crate::timeline::{EndedStep, Run};
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
-use ordeal_checker::history::Time;
 use ordeal_nemesis::internal::Step;
-use ordeal_nemesis::scenario::{StepEvent, StepStatus};
+use ordeal_nemesis::scenario::StepStatus;
 
 /// Returns the steps that ended with `status`.
-fn failed_steps(steps: &[StepEvent], status: StepStatus) -> Vec<FailedStep> {
-    let failed = steps.iter().filter(|event| event.what == status);
-    let failed = failed.map(|event| FailedStep {
-        step: event.step,
-        text: event.text.clone(),
-        observed: event.message.clone(),
-        time: Time(event.time_ns),
-    });
-    failed.collect()
-}
-
-fn has_run(event: &StepEvent) -> bool {
-    matches!(event.what, StepStatus::Met | StepStatus::Failed)
+fn failed_steps(steps: &[EndedStep], status: StepStatus) -> Vec<FailedStep> {
+    let failed = steps.iter().filter(|step| step.status == status);
+    failed.map(EndedStep::as_failed).collect()
 }
 
 fn anomalies(kind: &str, steps: &[FailedStep]) -> Vec<Anomaly> {
@@ -35,11 +25,11 @@ fn anomalies(kind: &str, steps: &[FailedStep]) -> Vec<Anomaly> {
 }
 
 /// Checks that every step ran.
-pub(super) fn completion(&Survey { evidence, .. }: &Survey<'_>) -> Option<Finding> {
-    let planned = evidence.plan.faults.steps().len();
-    let steps = &evidence.steps;
-    let interrupted = evidence.record.interrupted.is_some();
-    let completed = steps.iter().filter(|event| has_run(event)).count();
+pub(super) fn completion(&Survey { run, .. }: &Survey<'_>) -> Option<Finding> {
+    let planned = run.plan.faults.steps().len();
+    let steps = &run.timeline.steps;
+    let interrupted = run.timeline.is_interrupted();
+    let completed = steps.iter().filter(|step| step.has_run()).count();
     let missed = failed_steps(steps, StepStatus::Missed);
     let (validity, outcome) = match missed.first().cloned() {
         None if completed == planned => (Validity::Valid, ScenarioOutcome::Completed),
@@ -61,19 +51,18 @@ pub(super) fn completion(&Survey { evidence, .. }: &Survey<'_>) -> Option<Findin
 
 /// Checks that no `expect` step failed. Returns `None` if the plan has no such step.
 pub(super) fn expectations(survey: &Survey<'_>) -> Option<Finding> {
-    let evidence = survey.evidence;
+    let Run { plan, timeline } = survey.run;
     let is_expectation = |step: &Step| matches!(step, Step::Expect { .. });
-    let is_planned = evidence.plan.faults.all_steps().any(is_expectation);
+    let is_planned = plan.faults.all_steps().any(is_expectation);
 
     // Count the expectations that ran, and not those in the plan: a run may end before a step, and
     // episodes that fill a set time repeat their steps.
-    let evaluated = evidence.steps.iter().filter(|event| has_run(event));
-    let steps = evaluated.filter_map(|event| planned_step(event, evidence));
-    let expected = steps.filter(is_expectation).count();
+    let evaluated = timeline.steps.iter().filter(|step| step.has_run());
+    let expected = evaluated.filter(|step| step.is_expectation()).count();
 
-    let failed = failed_steps(&evidence.steps, StepStatus::Failed);
-    let rulings = survey
-        .rulings_on(|symptom| matches!(symptom, Symptom::FailedExpectation { .. }).then_some(()));
+    let failed = failed_steps(&timeline.steps, StepStatus::Failed);
+    let rulings =
+        survey.rulings_on(|symptom| matches!(symptom, Symptom::FailedExpectation(_)).then_some(()));
     let validity = worst(&rulings);
     let overload = rulings.iter().find_map(|(_, ruling)| ruling.overload());
     // Mention the machine's load only if it is what keeps the result from being a violation.

@@ -9,12 +9,13 @@ use super::ruling::Ruling;
 use super::stalls::StallObserver;
 use super::symptom::{self, Symptom};
 use crate::checks::operation_counts::Tally;
-use crate::evidence::Evidence;
 use crate::failure::Failure;
 use crate::finding::check::Check;
 use crate::finding::facts::{Baseline, Outcomes};
 use crate::maelstrom::Measurements;
 use crate::plan::Capabilities;
+use crate::timeline::Run;
+use crate::timeline::operation::{Phase, phase};
 use crate::verdict::{NotExercised, OperationCounts};
 use ordeal_checker::finding::Finding;
 use ordeal_checker::history::{Event, EventKind};
@@ -32,7 +33,7 @@ pub(super) trait Observer {
 /// The facts about a run that every check, and every precondition of a check, receives.
 pub(super) struct Survey<'a> {
     pub(super) input: &'a Input<'a>,
-    pub(super) evidence: &'a Evidence,
+    pub(super) run: Run<'a>,
     pub(super) capabilities: Capabilities,
     pub(super) outcomes: OutcomeCounts,
     pub(super) by_operation: Outcomes,
@@ -60,15 +61,15 @@ impl<'a> Survey<'a> {
         input: &'a Input<'a>,
         mut observers: Vec<(Check, Box<dyn Observer>)>,
     ) -> Result<Self, Failure> {
-        let evidence = input.evidence;
+        let run = input.run;
         let mut outcomes = OutcomeCounts::default();
         let mut tally = Tally::default();
-        let mut coverage = Coverage::new(evidence, input.workload);
-        let mut recovery = RecoveryObserver::new(evidence, &input.probe);
-        let mut baseline = BaselineObserver::new(evidence);
-        let mut stalls = StallObserver::new(evidence);
-        let mut exercised = Exercised::new(evidence, input.workload);
-        let mut measurements = evidence.plan.clients.measurements();
+        let mut coverage = Coverage::new(run, input.workload);
+        let mut recovery = RecoveryObserver::new(run, &input.probe);
+        let mut baseline = BaselineObserver::new(run);
+        let mut stalls = StallObserver::new(run);
+        let mut exercised = Exercised::new(run, input.workload);
+        let mut measurements = run.plan.clients.measurements();
 
         let mut record = |operation: &Operation| {
             coverage.record(operation);
@@ -99,18 +100,18 @@ impl<'a> Survey<'a> {
         }
 
         let recovery = recovery.finish();
-        let mut symptoms = symptom::detect(evidence);
-        if evidence.plan.capabilities().has_history {
-            symptoms.extend(recovery.symptom(evidence.record.phases.last_heal));
+        let mut symptoms = symptom::detect(run);
+        if run.plan.capabilities().has_history {
+            symptoms.extend(recovery.symptom(run.timeline.phases.last_heal));
         }
         let has_missed_recovery = symptoms.iter().any(|symptom| symptom.is_missed_recovery());
         symptoms.extend(stalls.finish(has_missed_recovery));
 
-        let rule = |symptom| Ruling::on(symptom, evidence);
+        let rule = |symptom| Ruling::on(symptom, run);
         Ok(Survey {
             input,
-            evidence,
-            capabilities: evidence.plan.capabilities(),
+            run,
+            capabilities: run.plan.capabilities(),
             outcomes,
             by_operation: tally.finish(),
             observers,
@@ -157,7 +158,7 @@ impl OutcomeCounts {
             EventKind::Fail => self.all.fail += 1,
             EventKind::Info => self.all.info += 1,
         }
-        if event.phase.as_deref() == Some("final") {
+        if phase(event) == Phase::FinalReads {
             if is_ok {
                 self.final_reads_ok += 1;
             } else {

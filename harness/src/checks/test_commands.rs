@@ -2,9 +2,11 @@
 //!
 //! Test commands are programs that the target supplies, as for Antithesis. They replace ordeal's
 //! clients, generate the load, and report a failure through their exit code.
+//!
+//! Example: the only command that generates load succeeds once, before the first fault, and then
+//! hangs. No command has failed, but the faults were not tested, so the run is undecided.
 
 use super::survey::Survey;
-use crate::evidence::Evidence;
 use crate::finding::check::Check;
 use crate::finding::facts::{
     CommandCounts, CommandCoverage, CommandOutcome, NodeEvent, NodeEventKind, WithoutHistory,
@@ -25,7 +27,7 @@ pub(super) fn no_history(survey: &Survey<'_>) -> Finding {
 /// Returns a valid finding if every replication group worked after the last heal. Otherwise the
 /// `groups` check reports the failure.
 pub(super) fn nodes_up(survey: &Survey<'_>) -> Option<Finding> {
-    let has_recovered = survey.evidence.record.stalled_groups.is_empty();
+    let has_recovered = survey.run.timeline.recovery.stalled_shards.is_empty();
     has_recovered.then(|| Check::NodesUp.finding(Validity::Valid, &WithoutHistory::NodesUp))
 }
 
@@ -34,10 +36,11 @@ pub(super) fn nodes_up(survey: &Survey<'_>) -> Option<Finding> {
 ///
 /// Drivers are the commands that generate load. If there are none, `anytime_` commands count as
 /// drivers.
-pub(super) fn coverage(&Survey { evidence, .. }: &Survey<'_>) -> Finding {
-    let first_fault = first_fault_start_ns(evidence);
-    let events = evidence
-        .events
+pub(super) fn coverage(&Survey { run, .. }: &Survey<'_>) -> Finding {
+    let timeline = run.timeline;
+    let first_fault = timeline.disruptions().map(|(_, held)| held.start).min();
+    let events = timeline
+        .reports
         .iter()
         .filter_map(|event| match &event.kind {
             NodeEventKind::TestCommand {
@@ -61,7 +64,7 @@ pub(super) fn coverage(&Survey { evidence, .. }: &Survey<'_>) -> Finding {
             CommandOutcome::Succeeded => {
                 counts.succeeded += 1;
                 let drives = kind.is_driver() || !has_drivers && kind.runs_under_faults();
-                has_driven |= drives && time.0 >= first_fault;
+                has_driven |= drives && first_fault.is_none_or(|start| time >= start);
             }
             CommandOutcome::Failed { .. } => counts.failed += 1,
             CommandOutcome::Interrupted | CommandOutcome::TimedOut => {
@@ -84,21 +87,10 @@ pub(super) fn coverage(&Survey { evidence, .. }: &Survey<'_>) -> Finding {
         _ => false,
     };
     let facts = CommandCoverage {
-        assertions: evidence.events.iter().filter(is_evaluated).count(),
+        assertions: timeline.reports.iter().filter(is_evaluated).count(),
         commands,
         has_driven,
         unfinished,
     };
     Check::TestCommands.finding(validity, &facts)
-}
-
-/// Returns the start of the first confirmed fault, or 0 if there is none. Latency that only
-/// simulates the distance between nodes does not count as a fault.
-fn first_fault_start_ns(evidence: &Evidence) -> u64 {
-    let faults = evidence.record.faults.iter();
-    let confirmed = faults.filter(|report| {
-        report.effect.is_installed() && !report.planned.fault.is_background_latency()
-    });
-    let starts = confirmed.filter_map(|report| Some(report.window_ns?.0));
-    starts.min().unwrap_or(0)
 }

@@ -18,6 +18,7 @@ use crate::finding::check::Check;
 use crate::maelstrom::MessageCounts;
 use crate::plan::Faults;
 use crate::tests::{MS, evidence, observation, parse, plan, record};
+use crate::timeline::{self, Timeline};
 use crate::verdict::Verdict;
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
 use ordeal_checker::history::{Event, EventKind, Time};
@@ -168,17 +169,19 @@ impl Run {
     fn verdict(&self) -> Verdict {
         let history: History<'_> =
             &|| Ok(Box::new(self.events.clone().into_iter().map(Ok)) as Events);
-        let evidence = &self.evidence;
+        let timeline = &Timeline::of(&self.evidence);
+        let plan = &self.evidence.plan;
+        let run = timeline::Run { plan, timeline };
         let workload = &*self.workload;
         let results = match self.own.clone() {
             Some([consistency, durability]) => WorkloadResults::new(vec![
                 (Axis::Consistency, consistency.into()),
                 (Axis::Durability, durability.into()),
             ]),
-            None => check_history(evidence, history, workload, &DEFAULT_BUDGET).unwrap(),
+            None => check_history(run, history, workload, &DEFAULT_BUDGET).unwrap(),
         };
         let input = Input {
-            evidence,
+            run,
             history,
             workload,
             probe: workload.probes(0),
@@ -194,7 +197,10 @@ impl Run {
     fn verdict_with_known(&self, known: &[&str]) -> Verdict {
         let entries = Vec::from_iter(known.iter().map(|keys| toml::from_str(keys).unwrap()));
         let mut verdict = self.verdict();
-        super::identify_findings(&mut verdict, &self.evidence, &entries, &|_, _| false);
+        let timeline = &Timeline::of(&self.evidence);
+        let plan = &self.evidence.plan;
+        let run = timeline::Run { plan, timeline };
+        super::identify_findings(&mut verdict, run, &entries, &|_, _| false);
         verdict
     }
 }

@@ -1,17 +1,22 @@
 //! Separates lag from violations, in a run whose limit ended the wait for the nodes to agree.
 //!
+//! Example: `--limit` ends the wait while n3 still lacks the last ten writes, which n1 returns.
+//! They are not lost, and n3 might have received them a second later.
+//!
 //! A final read is *unsettled* if the nodes returned different results for it, or some returned
 //! none. After the whole wait, a difference is a violation. After a shortened one, it may be lag.
 //! A violation then counts only if it needs no unsettled read, or if no lag can explain it.
 
 use super::{Events, History};
-use crate::evidence::Evidence;
 use crate::failure::Failure;
 use crate::finding::anomaly_kind::AnomalyKind;
 use crate::finding::details;
+use crate::plan::Plan;
+use crate::timeline::operation::{self, Phase, phase};
 use ordeal_checker::finding::{Anomaly, Details, Finding, Validity};
 use ordeal_checker::history::{Event, EventKind, Process};
 use ordeal_checker::render::counted;
+use ordeal_nemesis::Node;
 use ordeal_workloads::Kind;
 use ordeal_workloads::check::CheckResult;
 use serde::{Deserialize, Serialize};
@@ -34,21 +39,21 @@ pub(super) struct FinalReads {
 #[derive(Default)]
 struct Responses {
     invocations: Vec<u64>,
-    nodes: BTreeSet<Option<String>>,
+    nodes: BTreeSet<Option<Node>>,
     results: BTreeSet<String>,
 }
 
 impl FinalReads {
     /// # Errors
     /// If the history cannot be read.
-    pub(super) fn of(evidence: &Evidence, history: History<'_>) -> Result<Self, Failure> {
-        let kinds = evidence.plan.clients.kinds();
+    pub(super) fn of(plan: &Plan, history: History<'_>) -> Result<Self, Failure> {
+        let kinds = plan.clients.kinds();
         let mut pending: BTreeMap<Process, Event> = BTreeMap::new();
         let mut by_request: BTreeMap<String, Responses> = BTreeMap::new();
         for event in history()? {
             let event = event?;
             if event.kind == EventKind::Invoke {
-                let is_final = event.phase.as_deref() == Some("final");
+                let is_final = phase(&event) == Phase::FinalReads;
                 if is_final && kinds.kind(&event.f, &event.value) == Kind::Read {
                     pending.insert(event.process, event);
                 }
@@ -58,12 +63,12 @@ impl FinalReads {
                 let request = format!("{} {:?} {}", read.f, read.key, read.value);
                 let responses = by_request.entry(request).or_default();
                 responses.invocations.push(read.index);
-                responses.nodes.insert(read.node);
+                responses.nodes.insert(operation::node(&read));
                 responses.results.insert(canonical_result(event));
             }
         }
 
-        let nodes = usize::from(evidence.plan.cluster.topology().serving_count());
+        let nodes = usize::from(plan.cluster.topology().serving_count());
         let mut reads = FinalReads::default();
         for responses in by_request.values() {
             let is_complete = responses.nodes.len() >= nodes;

@@ -5,9 +5,9 @@
 
 use crate::failure::Failure;
 use crate::finding::details;
+use crate::timeline::{Interval, Outcome, Timeline};
 use ordeal_checker::finding::{Finding, Operation};
 use ordeal_checker::history::Event;
-use ordeal_nemesis::internal::{FaultEffect, FaultReport};
 use ordeal_workloads::internal::Placeholders;
 use ordeal_workloads::pairing::{self, Pairing};
 use std::collections::{BTreeMap, BTreeSet};
@@ -95,31 +95,21 @@ fn find_operations(
 
 /// Sets `faults` of each anomaly that has none to the faults that were active during one of its
 /// operations, or at the `time` in its details.
-pub(super) fn attach_faults(finding: &mut Finding, faults: &[FaultReport]) {
-    for anomaly in finding
-        .anomalies
-        .iter_mut()
-        .filter(|anomaly| anomaly.faults.is_empty())
-    {
-        // Collect the times that the anomaly covers. A fault counts if it overlaps any of them.
-        let operations = anomaly.operations.iter();
-        let intervals = operations.map(|operation| {
-            (
-                operation.invoked.0,
-                operation.completed.unwrap_or(operation.invoked).0,
-            )
-        });
-        let instant = details::time(anomaly).map(|time| (time.0, time.0));
-        let intervals: Vec<(u64, u64)> = intervals.chain(instant).collect();
+pub(super) fn attach_faults(finding: &mut Finding, timeline: &Timeline) {
+    for anomaly in &mut finding.anomalies {
+        if !anomaly.faults.is_empty() {
+            continue;
+        }
 
-        let is_active = |fault: &&FaultReport| {
-            fault.window_ns.is_some_and(|(start, end)| {
-                let overlaps =
-                    |(from, to): &(u64, u64)| start <= *to && (*from <= end || !fault.healed);
-                !matches!(fault.effect, FaultEffect::NoEffect(_)) && intervals.iter().any(overlaps)
-            })
-        };
-        let active = faults.iter().filter(is_active);
-        anomaly.faults = active.map(|fault| u64::from(fault.planned.id)).collect();
+        let mut times = Vec::from_iter(details::time(anomaly).map(Interval::at));
+        for operation in &anomaly.operations {
+            let end = operation.completed.unwrap_or(operation.invoked);
+            times.push(Interval::new(operation.invoked, end));
+        }
+
+        let active = times.iter().flat_map(|time| timeline.faults_during(*time));
+        let effective = active.filter(|fault| fault.outcome != Outcome::NoEffect);
+        let ids = BTreeSet::from_iter(effective.map(|fault| u64::from(fault.id)));
+        anomaly.faults = ids.into_iter().collect();
     }
 }

@@ -1,18 +1,18 @@
 //! Publishes the result of a run: the report files and the terminal verdict.
 
 use crate::args::{RESULTS, RunArgs};
-use crate::checks::{Circumstances, Symptom, groups};
-use crate::evaluate::identify_findings;
-use crate::evidence::fault_view::FaultView;
+use crate::checks::{Circumstances, Symptom};
+use crate::evaluate::{identify_findings, regroup};
 use crate::evidence::{Evidence, Rerun, RunRecord};
 use crate::failure::Failure;
 use crate::finding::facts::Group;
 use crate::output::console::print_error_line;
 use crate::output::shell::shell_quote;
 use crate::plan::{Plan, Variants};
-use crate::report::{self, HistoryView, NodeExit, NodeView, Report, RunView};
+use crate::report::{self, ExitView, FaultView, HistoryView, NodeView, Report, RunView};
 use crate::store::clusters::WHOLE_PLAN;
 use crate::store::{HistoryError, NodeLogs, RunDirectory, StoreError};
+use crate::timeline::{Fault, Timeline};
 use crate::verdict::Verdict;
 use ordeal_checker::finding::Validity;
 use ordeal_checker::history::Event;
@@ -90,11 +90,12 @@ pub(super) fn with_report<T>(
     let observations = names.apply(&evidence.cluster);
     let steps = names.apply(&evidence.steps);
     let clocks = names.apply(&evidence.clocks);
-    let faults = FaultView::all(record).into_iter();
-    let faults = Vec::from_iter(faults.map(|fault| fault.with_names(&names)));
+    let timeline = Timeline::of(evidence);
+    let views = |faults: &[Fault]| FaultView::all(faults, timeline.phases.main, &names);
+    let faults = views(&timeline.faults);
     let topology = evidence.plan.cluster.topology();
     let nodes: Vec<NodeView> = Node::first(evidence.plan.processes())
-        .map(|node| node_view(node, names.of(node), &topology, dir, record))
+        .map(|node| node_view(node, names.of(node), &topology, dir, record, &timeline))
         .collect();
 
     let path = display_path(dir.path());
@@ -129,6 +130,7 @@ pub(super) fn with_report<T>(
         has_built_in_operations: evidence.plan.capabilities().has_built_in_operations,
         clients: &clients,
         faults: &faults,
+        joined_faults: &views(&Fault::joined(&timeline.faults)),
         observations: &observations,
         shards: &evidence.shards,
         clocks: &clocks,
@@ -147,7 +149,7 @@ pub(super) fn with_report<T>(
 /// Returns the groups that this version finds in the `verdict` of an older one, new findings first.
 fn current_groups(verdict: &Verdict, evidence: &Evidence) -> Result<Vec<Group>, HistoryError> {
     let mut current = verdict.clone();
-    current.groups = groups(verdict, evidence, || evidence.history.events(), None)?;
+    current.groups = regroup(verdict, evidence)?;
     identify_findings(&mut current, evidence, &evidence.record.known);
     Ok(current.groups)
 }
@@ -206,15 +208,16 @@ fn node_view(
     topology: &Topology,
     dir: &RunDirectory,
     record: &RunRecord,
+    timeline: &Timeline,
 ) -> NodeView {
     let deaths = record
         .deaths
         .iter()
-        .filter(|recorded| recorded.death.node == node);
-    let exits = deaths.map(|recorded| NodeExit {
+        .filter(|recorded| recorded.process.node == node);
+    let exits = deaths.map(|recorded| ExitView {
         time: recorded.time,
-        how: describe_exit(&recorded.death),
-        is_excused: Circumstances::during_run(&record.faults).excuses(Symptom::Exit(recorded)),
+        how: describe_exit(&recorded.process),
+        is_excused: Circumstances::during_run(&timeline.faults).excuses(Symptom::Exit(recorded)),
     });
     NodeView {
         restarts: restarts(node, record),

@@ -1,7 +1,6 @@
-//! Durations written with units: `30s`, `1m 30s`, `250ms`. Also sets of time intervals.
+//! Durations written with units: `30s`, `1m 30s`, `250ms`.
 
 use crate::config::notation::stored_as_text;
-use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
@@ -50,29 +49,6 @@ impl FromStr for Span {
 
 stored_as_text!(Span);
 
-/// Disjoint intervals in order. Each includes its start and its end.
-#[derive(Debug, Default, PartialEq)]
-pub(crate) struct Intervals(pub(crate) Vec<(u64, u64)>);
-
-impl Intervals {
-    /// Returns the union of `intervals`.
-    pub(crate) fn merged(intervals: impl IntoIterator<Item = (u64, u64)>) -> Self {
-        let mut merged: Vec<(u64, u64)> = Vec::new();
-        for (start, end) in BTreeSet::from_iter(intervals) {
-            match merged.last_mut() {
-                Some(last) if start <= last.1 => last.1 = last.1.max(end),
-                _ => merged.push((start, end)),
-            }
-        }
-        Intervals(merged)
-    }
-
-    pub(crate) fn contains(&self, time: u64) -> bool {
-        let next = self.0.partition_point(|(_, end)| *end < time);
-        self.0.get(next).is_some_and(|(start, _)| *start <= time)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -82,14 +58,6 @@ mod tests {
         for text in ["30s", "1m 30s", "250ms"] {
             assert_eq!(text.parse::<Span>().unwrap().to_string(), text);
         }
-    }
-
-    #[test]
-    fn overlapping_intervals_are_merged() {
-        let merged = Intervals::merged([(45, 55), (0, 8), (15, 45), (20, 30)]);
-        assert_eq!(merged, Intervals(vec![(0, 8), (15, 55)]));
-        let inside = [0, 8, 9, 14, 15, 55, 56].map(|time| merged.contains(time));
-        assert_eq!(inside, [true, true, false, false, true, true, false]);
     }
 
     #[test]

@@ -16,9 +16,6 @@ pub(crate) enum FaultLine {
     Step(StepEvent),
 }
 
-/// The time by which a status poll may trail a new leader's first response, in nanoseconds.
-pub(crate) const POLL_LAG_NS: u64 = 300_000_000;
-
 /// One line of `cluster.jsonl` or `groups.jsonl`: a change in a node's reported role or term.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Observation {

@@ -68,7 +68,7 @@ pub(crate) struct RunRecord {
     pub(crate) has_snapshot_transfer: bool,
     /// The node processes that exited without being stopped by the harness.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) deaths: Vec<NodeDeath>,
+    pub(crate) deaths: Vec<NodeExit>,
     /// The start of a final recovery that succeeded only after the harness had restarted the nodes
     /// whose clock was stepped back.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -194,12 +194,12 @@ pub(crate) struct Milestones {
 
 /// A node process that exited without being stopped by the harness.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct NodeDeath {
+pub(crate) struct NodeExit {
     /// The time at which the exit was noticed.
     pub(crate) time: Time,
     /// The node, its exit status and the end of its log.
     #[serde(flatten)]
-    pub(crate) death: UnexpectedExit,
+    pub(crate) process: UnexpectedExit,
     /// The membership change in which the node was, if the target has a `join` command.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) transition: Option<Transition>,
@@ -208,12 +208,12 @@ pub(crate) struct NodeDeath {
     pub(crate) has_requested_restart: bool,
 }
 
-impl NodeDeath {
+impl NodeExit {
     /// Returns the record of an ordinary member's exit.
-    pub(crate) fn new(time: Time, death: UnexpectedExit) -> Self {
-        NodeDeath {
+    pub(crate) fn new(time: Time, process: UnexpectedExit) -> Self {
+        NodeExit {
             time,
-            death,
+            process,
             transition: None,
             has_requested_restart: false,
         }
@@ -245,10 +245,6 @@ impl Transition {
 }
 
 /// A node's last status report and the end of its log, which describe a node that did not recover.
-///
-/// It also affects the verdict. `crash_prevented_recovery` in `checks/distinct.rs` reads
-/// `has_exited`, or `role` in older runs, to tell whether a crashed node stayed down. A failure to
-/// recover that such a crash explains is not a distinct finding.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct NodeStatus {
     pub(crate) node: String,

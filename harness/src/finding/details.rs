@@ -9,6 +9,7 @@
 use super::facts::ShortTime;
 use ordeal_checker::finding::{Anomaly, Finding};
 use ordeal_checker::history::Time;
+use ordeal_nemesis::Node;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
@@ -89,6 +90,11 @@ pub(crate) fn short_time(finding: &Finding) -> Option<ShortTime> {
 /// Returns the time of an anomaly that happened at one moment, such as a crash.
 pub(crate) fn time(anomaly: &Anomaly) -> Option<Time> {
     Some(anomaly.details.get::<Timed>()?.time)
+}
+
+/// Returns the nodes that `anomaly` names.
+pub(crate) fn nodes(anomaly: &Anomaly) -> Vec<Node> {
+    Vec::from_iter(anomaly.nodes.iter().filter_map(|name| name.parse().ok()))
 }
 
 /// Returns the time of the last failed operation of a node that did not recover.

@@ -208,7 +208,7 @@ fn timeline_buttons(explained: &ExplainedAnomaly<'_>) -> Markup {
         .suspects
         .proven
         .iter()
-        .filter_map(|fault| fault.installed);
+        .filter_map(|fault| fault.start());
     let times = zoomed.chain(marks[0]).chain(cause).map(millis);
 
     let from_ms = times.clone().fold(f64::MAX, f64::min);

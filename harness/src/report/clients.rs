@@ -16,6 +16,7 @@ use crate::checks::operation_counts::Tally;
 use crate::checks::restore_values;
 use crate::finding::facts::Outcomes;
 use crate::time::latencies::Latencies;
+use crate::timeline::Interval;
 use crate::verdict::Verdict;
 use ordeal_checker::finding::Anomaly;
 use ordeal_checker::history::{Event, EventKind, Process, Time};
@@ -252,7 +253,9 @@ impl HistoryStatistics {
         let mut lifetimes = Vec::from_iter(&self.lifetimes);
         lifetimes.sort_by_key(|(_, (start, _))| *start);
         let mut ends = Vec::new();
-        let assign = |(process, lifetime): (&Process, &_)| (*process, stack(&mut ends, *lifetime));
+        let assign = |(process, &(start, end)): (&Process, &_)| {
+            (*process, stack(&mut ends, Interval::new(start, end)))
+        };
         let lane_of = lifetimes.into_iter().map(assign).collect();
         (lane_of, ends.len())
     }

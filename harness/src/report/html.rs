@@ -4,6 +4,7 @@
 //! add zoom, search and tooltips, but the page is complete without them.
 
 use super::anomaly_box::anomalies_section;
+use super::fault_view::FaultView;
 use super::outcomes::outcomes_section;
 use super::sentence::{outcomes, title};
 use super::summary::{Summary, status};
@@ -11,7 +12,6 @@ use super::table::{TableRow, cells, figure, table};
 use super::table::{facts_section, faults_section, nodes_section, steps_section};
 use super::timeline::timeline_section;
 use super::{Report, RunView};
-use crate::evidence::fault_view::FaultView;
 use crate::finding::check::Check;
 use crate::finding::facts::CrashPointCoverage;
 use crate::output::printable;
@@ -319,7 +319,7 @@ mod tests {
             event.value = evil().into();
         }
         for fault in &mut sample.faults {
-            fault.evidence = evil();
+            *fault = fault.clone().with_evidence(&evil());
         }
         for node in &mut sample.nodes {
             node.name = evil();

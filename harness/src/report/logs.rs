@@ -6,14 +6,15 @@
 use super::Report;
 use super::figure::{at, length};
 use super::story::{Entry, Source, merged};
-use crate::config::span::Intervals;
 use crate::output::printable;
 use crate::store::{LogLine, NodeLogs, size};
+use crate::timeline::{Interval, IntervalSet};
 use maud::{Markup, html};
 use ordeal_checker::history::Time;
 use ordeal_checker::render::counted;
 use ordeal_nemesis::Node;
 use std::ops::Range;
+use std::time::Duration;
 
 /// The amount of log text that the first anomaly shows. The second shows half as much, the third a
 /// third, and so on. Each amount is divided equally among the nodes.
@@ -27,14 +28,10 @@ const RADIUS_MIN: u64 = 5_000_000;
 
 /// Returns the disjoint intervals that are within `radius` nanoseconds of `moments`.
 fn near(moments: &[Time], radius: u64) -> Vec<Range<Time>> {
-    let around = |moment: &Time| {
-        (
-            moment.0.saturating_sub(radius),
-            moment.0.saturating_add(radius),
-        )
-    };
-    let merged = Intervals::merged(moments.iter().map(around)).0.into_iter();
-    merged.map(|(start, end)| Time(start)..Time(end)).collect()
+    let radius = Duration::from_nanos(radius);
+    let periods = moments.iter().map(|it| Interval::at(*it).widened(radius));
+    let merged = IntervalSet::from_iter(periods);
+    Vec::from_iter(merged.iter().map(|period| period.start..period.last()))
 }
 
 /// The lines of one node around an anomaly.

@@ -83,7 +83,7 @@ pub(super) fn diagram(
     let ends = suspects
         .proven
         .iter()
-        .flat_map(|fault| [fault.installed, fault.healed]);
+        .flat_map(|fault| [fault.start(), fault.end()]);
     let axis = CompressedAxis::of(times.chain(ends).flatten());
     html! {
         div.scroll {
@@ -120,8 +120,9 @@ fn faults(run: &RunView<'_>, axis: &CompressedAxis, suspects: &Suspects) -> Mark
         .filter(|it| !shown.contains(it))
         .count();
     html! {
-        @for ((from, to), fault) in windows {
-            @let bar = format!("fault {}", fault.what.class());
+        @for (window, fault) in windows {
+            @let (from, to) = (window.start, window.last());
+            @let bar = format!("fault {}", fault.class);
             (lane(
                 if is_cause { "witness" } else { "around" },
                 if is_cause { "cause" } else { "fault" },

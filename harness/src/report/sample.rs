@@ -5,14 +5,14 @@ mod markup;
 pub(super) use crate::tests::{completion, invocation, operations};
 pub(super) use markup::assert_well_formed;
 
-use super::{HistoryView, NodeView, Report, RunView, last_instant};
-use crate::checks::cause::{Course, Witnesses, groups};
+use super::{FaultView, HistoryView, NodeView, Report, RunView, last_instant};
+use crate::checks::cause::{Witnesses, groups};
 use crate::checks::diagnosis::diagnose;
-use crate::evidence::fault_view::FaultView;
 use crate::evidence::{ClockReading, Observation};
 use crate::output::node_names::NodeNames;
 use crate::store::NodeLogs;
 use crate::tests::{MS, observation, stored_verdict};
+use crate::timeline::{Fault, Interval, Timeline};
 use crate::verdict::{AxisVerdict, OperationCounts, Timing, Verdict};
 use ordeal_checker::finding::{Anomaly, Details, Finding};
 use ordeal_checker::history::{Event, EventKind, Time};
@@ -26,7 +26,7 @@ use std::convert::Infallible;
 pub(super) struct Sample {
     pub(super) verdict: Verdict,
     pub(super) history: Vec<Event>,
-    pub(super) faults: Vec<FaultView>,
+    pub(super) faults: Vec<Fault>,
     pub(super) observations: Vec<Observation>,
     pub(super) clocks: Vec<ClockReading>,
     pub(super) nodes: Vec<NodeView>,
@@ -58,19 +58,15 @@ impl Sample {
         let history = || Ok(self.events());
         let Ok(diagnoses) = diagnose(&self.verdict, true, history);
         let Ok(witnesses) = Witnesses::of(&diagnoses, history, &|_| None);
-        let course = Course {
-            faults: &self.faults,
-            observations: &self.observations,
-            nodes: self.nodes.len(),
-        };
+        let timeline = Timeline::sample(self.nodes.len(), self.faults.clone(), &self.observations);
         Verdict {
-            groups: groups(&self.verdict, &diagnoses, &witnesses, &course),
+            groups: groups(&self.verdict, &diagnoses, &witnesses, &timeline),
             ..self.verdict.clone()
         }
     }
 
     pub(super) fn clients(&self) -> HistoryView {
-        let until = last_instant(&self.faults, &self.observations);
+        let until = last_instant(&views(&self.faults), &self.observations);
         HistoryView::of(&self.grouped(), until, || Ok(self.events())).unwrap()
     }
 
@@ -82,7 +78,8 @@ impl Sample {
             logs: &self.logs,
             has_built_in_operations: true,
             clients: &self.clients(),
-            faults: &self.faults,
+            faults: &views(&self.faults),
+            joined_faults: &views(&Fault::joined(&self.faults)),
             observations: &self.observations,
             shards: &[],
             clocks: &self.clocks,
@@ -113,7 +110,8 @@ impl Sample {
     pub(super) fn violated() -> Self {
         let mut sample = Sample::small();
         sample.history = stale_read();
-        sample.faults[1].healed = Some(Time(6_000 * MS));
+        let start = sample.faults[1].start().unwrap();
+        sample.faults[1].held = Some(Interval::new(start, Time(6_000 * MS)));
         let message = "p2's read of k3 returned 1, but the register holds 2";
         let anomaly = Anomaly::new("nonlinearizable", &message)
             .with_key("k3".to_owned())
@@ -188,6 +186,10 @@ impl Sample {
     }
 }
 
+fn views(faults: &[Fault]) -> Vec<FaultView> {
+    FaultView::all(faults, Time(0), &NodeNames::default())
+}
+
 /// Returns a valid finding of `check` without typed fields.
 pub(super) fn valid(check: &str, summary: &str) -> Finding {
     Finding::new(check, Validity::Valid, &summary)
@@ -258,22 +260,18 @@ fn history(operations: u64, ms: u64, workers: u64) -> Vec<Event> {
 }
 
 /// Returns three faults for a run of `ms` milliseconds. Their times are percentages of the run.
-fn faults(ms: u64) -> Vec<FaultView> {
-    let fault = |what: &str, nodes: &[&str], from: u64, to: u64, evidence: &str| {
+fn faults(ms: u64) -> Vec<Fault> {
+    let fault = |what: &str, nodes: &str, from: u64, to: u64, evidence: &str| {
         let at = |percent: u64| ms * MS * percent / 100;
-        let window = (Time(at(from) + 2 * MS), Time(at(to)));
-        FaultView {
-            evidence: evidence.into(),
-            ..FaultView::sample(what, nodes, window)
-        }
+        Fault::sample(what, nodes, Time(at(from) + 2 * MS), Time(at(to))).with_evidence(evidence)
     };
     let gone = "n1 pid 41 gone, pid 77 serving";
     let dropped = "812 packets dropped on 8 of 8 edges";
     let stopped = "n2 pid 42 in state T (4 threads)";
     vec![
-        fault("kill leader", &["n1"], 15, 25, gone),
-        fault("isolate n3", &["n3"], 35, 55, dropped),
-        fault("pause n2", &["n2"], 45, 65, stopped),
+        fault("kill leader", "n1", 15, 25, gone),
+        fault("isolate n3", "n3", 35, 55, dropped),
+        fault("pause n2", "n2", 45, 65, stopped),
     ]
 }
 

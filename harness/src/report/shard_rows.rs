@@ -5,6 +5,7 @@ use super::figure::at;
 use super::operation::with_term;
 use super::row::row;
 use crate::evidence::Observation;
+use crate::timeline::Interval;
 use maud::{Markup, html};
 use ordeal_checker::history::Time;
 use std::collections::BTreeMap;
@@ -35,12 +36,14 @@ fn shard_row(shard: &str, changes: &[&Observation], end: Time) -> Markup {
         let next = changes[index + 1..]
             .iter()
             .find(|next| next.node == change.node);
-        let window = (change.time, next.map_or(end, |next| next.time));
+        let window = Interval::new(change.time, next.map_or(end, |next| next.time));
         let top = BAND * stack(&mut level_ends, window);
         let label = with_term(&change.node, change.term);
         bands.push(html! {
             div.role.leads style={ (interval_style(window)) ";top:" (top) "px" }
-                title={ (label) " leads " (shard) "\n" (at(window.0)) " – " (at(window.1)) }
+                title={
+                    (label) " leads " (shard) "\n" (at(window.start)) " – " (at(window.last()))
+                }
                 { (label) }
         });
     }

@@ -3,15 +3,15 @@
 //! The *sequence* of an anomaly is a short selection of these events that shows how it came about.
 
 use super::RunView;
+use super::fault_view::FaultView;
 use super::figure::{at, listed};
 use super::operation::{end, known_term, with_result, write_text};
 use super::suspects::Suspects;
 use crate::checks::diagnosis::Subject;
-use crate::evidence::POLL_LAG_NS;
-use crate::evidence::fault_view::{FaultStatus, FaultView};
 use crate::output::node_names::NodeNames;
 use crate::output::printable;
 use crate::store::LogLine;
+use crate::timeline::{Interval, Outcome, POLL_LAG};
 use ordeal_checker::history::Time;
 use ordeal_checker::render::counted;
 use ordeal_workloads::pairing::Operation;
@@ -107,8 +107,10 @@ pub(crate) fn merged(
 
 /// Returns the faults, elections and exits of `run`.
 pub(super) fn events(run: &RunView<'_>) -> Vec<Entry> {
-    let faults = FaultView::joined(run.faults);
-    let faults = faults.iter().flat_map(|fault| fault_entries(run, fault));
+    let faults = run
+        .joined_faults
+        .iter()
+        .flat_map(|fault| fault_entries(run, fault));
     let exits = run.nodes.iter().flat_map(|node| {
         let text = |exit| format!("{} {exit}", node.name);
         (node.exits.iter()).map(move |exit| Entry::new(exit.time, Source::Status, text(exit)))
@@ -135,16 +137,13 @@ fn fault_entries(run: &RunView<'_>, fault: &FaultView) -> impl Iterator<Item = E
         let files = Vec::from_iter(named.iter().cloned().chain(others));
         format!("; {} lost data in {}", listed(&nodes), listed(&files))
     });
-    let outcome = match fault.status {
-        FaultStatus::Confirmed => losses.collect(),
-        status => format!(" ({})", status.word()),
+    let outcome = match fault.outcome {
+        Outcome::Confirmed => losses.collect(),
+        _ => format!(" ({})", fault.status()),
     };
     let moments = [
-        (
-            fault.installed,
-            format!("{} begins{outcome}", fault.label()),
-        ),
-        (fault.healed, format!("{} ends", fault.label())),
+        (fault.start(), format!("{} begins{outcome}", fault.label())),
+        (fault.end(), format!("{} ends", fault.label())),
     ];
     let entry = |(time, text): (Option<Time>, _)| Some(Entry::new(time?, Source::Fault, text));
     moments.into_iter().filter_map(entry)
@@ -202,12 +201,12 @@ pub(super) fn sequence(
     // The final reads may reveal a lost or duplicated write long after the damage, and the
     // elections in between are irrelevant. Elections are therefore listed only until shortly after
     // both the write and the shown faults have ended.
-    let heals = faults.iter().filter_map(|fault| fault.healed);
+    let heals = faults.iter().filter_map(|fault| fault.end());
     let until = write.map_or(last, |write| {
         let decided = heals.fold(end(write), Time::max);
         last.min(Time(decided.0.saturating_add(REACTION_NS)))
     });
-    let from = suspects.proven.iter().filter_map(|it| it.installed);
+    let from = suspects.proven.iter().filter_map(|it| it.start());
     moments.extend(first_elections(run, from.fold(first, Time::min), until));
 
     moments.sort();
@@ -217,9 +216,9 @@ pub(super) fn sequence(
 /// Returns the first elections between `from` and `until`. The last one counts those left out.
 fn first_elections(run: &RunView<'_>, from: Time, until: Time) -> Vec<Entry> {
     // A status poll sees a new leader some time after its election, so the interval is extended.
-    let seen_within = from.0..=until.0.saturating_add(POLL_LAG_NS);
+    let seen_within = Interval::new(from, until).extended(POLL_LAG);
     let mut entries = elections(run);
-    entries.retain(|entry| seen_within.contains(&entry.time.0));
+    entries.retain(|entry| seen_within.contains(entry.time));
     let more = entries.len().saturating_sub(ELECTIONS_MAX);
     entries.truncate(ELECTIONS_MAX);
     if more > 0

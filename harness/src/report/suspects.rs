@@ -6,8 +6,8 @@
 //! find out which of them are necessary.
 
 use super::RunView;
+use super::fault_view::FaultView;
 use super::figure::{at, listed};
-use crate::evidence::fault_view::FaultView;
 use crate::finding::facts::{Incident, Link};
 use ordeal_checker::render::counted;
 
@@ -27,7 +27,7 @@ impl Suspects {
     pub(super) fn of(run: &RunView<'_>, incident: &Incident) -> Self {
         // Overlapping repetitions of a fault are shown as one. An id that was merged into an
         // earlier fault is not in `joined`, so it is looked up among the original faults.
-        let joined = FaultView::joined(run.faults);
+        let joined = run.joined_faults;
         let views = |ids: &[u32]| {
             let view = |id: &u32| joined.iter().chain(run.faults).find(|it| it.id == *id);
             ids.iter().filter_map(view).cloned().collect()
@@ -74,8 +74,8 @@ impl Suspects {
             ));
         }
 
-        let injected = run.faults.iter().filter(|it| it.installed.is_some());
-        let Some(first_fault) = injected.filter_map(|it| it.began.or(it.installed)).min() else {
+        let injected = run.faults.iter().filter(|it| it.start().is_some());
+        let Some(first_fault) = injected.filter_map(|it| it.began.or(it.start())).min() else {
             return Some("No fault was injected.".to_owned());
         };
         if window.to < first_fault {
@@ -100,7 +100,7 @@ impl Suspects {
 
 /// Returns the notation of `fault`, and its start.
 pub(super) fn named(fault: &FaultView) -> String {
-    let start = at(fault.installed.unwrap_or(fault.planned));
+    let start = at(fault.start().unwrap_or(fault.planned));
     format!("{} at {start}", fault.label())
 }
 

@@ -1,9 +1,10 @@
 //! The HTML tables of scenario steps, faults, nodes and run parameters.
 
+use super::fault_view::FaultView;
 use super::figure::{at, length, length_ms};
 use super::operation::with_term;
 use super::{NodeView, RunView};
-use crate::evidence::fault_view::{FaultStatus, FaultView};
+use crate::timeline::Outcome;
 use maud::{Markup, Render, html};
 use ordeal_checker::history::Time;
 use ordeal_checker::render::grouped;
@@ -87,7 +88,7 @@ fn outcome(what: StepStatus) -> Markup {
 pub(super) fn faults_section(faults: &[FaultView]) -> Markup {
     let confirmed = faults
         .iter()
-        .filter(|fault| fault.status == FaultStatus::Confirmed);
+        .filter(|fault| fault.outcome == Outcome::Confirmed);
     html! {
         section #faults {
             h2 { "Faults" }
@@ -108,22 +109,22 @@ pub(super) fn faults_section(faults: &[FaultView]) -> Markup {
 }
 
 fn fault_row(fault: &FaultView) -> TableRow {
-    let lasted = match (fault.installed, fault.healed) {
+    let lasted = match (fault.start(), fault.end()) {
         (Some(installed), Some(healed)) => length(healed.0.saturating_sub(installed.0)),
         (Some(_), None) => "never healed".into(),
         (None, _) => "–".into(),
     };
-    let class = match fault.status {
-        FaultStatus::Confirmed => "valid",
+    let class = match fault.outcome {
+        Outcome::Confirmed => "valid",
         _ => "unknown",
     };
     cells![
         figure(fault.id),
         figure(at(fault.planned)),
-        html! { span class={ "swatch " (fault.what.class()) } {} (fault.label()) },
-        figure(fault.installed.map_or("–".into(), at)),
+        html! { span class={ "swatch " (fault.class) } {} (fault.label()) },
+        figure(fault.start().map_or("–".into(), at)),
         figure(lasted),
-        html! { span class={ "answer " (class) } { (fault.status.word()) } },
+        html! { span class={ "answer " (class) } { (fault.status()) } },
         fault.evidence,
     ]
 }
@@ -157,7 +158,7 @@ fn node_row(run: &RunView<'_>, node: &NodeView) -> TableRow {
     let status = last.map_or("–".into(), |seen| with_term(&seen.role, seen.term));
     let exits = html! {
         @if node.exits.is_empty() { "none" }
-        @for exit in &node.exits { p.death[!exit.is_excused] { (at(exit.time)) ": " (exit) } }
+        @for exit in &node.exits { p.process[!exit.is_excused] { (at(exit.time)) ": " (exit) } }
     };
     cells![node.label(), figure(grouped(node.restarts)), exits, status]
 }

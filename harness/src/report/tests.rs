@@ -5,10 +5,10 @@ mod stories;
 
 use super::sample::{Sample, assert_well_formed, completion, consistency, invocation, valid};
 use super::{html, junit, markdown, text};
-use crate::evidence::fault_view::FaultView;
 use crate::finding::check::Check;
 use crate::finding::facts::{FaultCoverage, FaultOutcome, LostFiles, ShortTime};
 use crate::tests::stored_verdict;
+use crate::timeline::Fault;
 use crate::verdict::{AxisVerdict, NotExercised};
 use ordeal_checker::finding::{Anomaly, Finding};
 use ordeal_checker::history::{EventKind, Time};
@@ -180,14 +180,14 @@ fn shortened_verdict_still_names_the_undecided_checks() {
 #[test]
 fn dominant_errors_and_lost_files_are_named() {
     let mut sample = routed();
-    let window = (Time(4_500_000_000), Time(4_600_000_000));
-    sample.faults[2] = FaultView::sample("power-loss all", &["n1", "n2"], window);
+    let (start, end) = (Time(4_500_000_000), Time(4_600_000_000));
+    sample.faults[2] = Fault::sample("power-loss all", "n1 n2", start, end);
     let lost = |node| LostFiles {
         fault: 4_500,
         node: Node(node),
         files: vec!["wal".into()],
     };
-    (sample.verdict.lost_files, sample.faults[1].installed) = (vec![lost(1), lost(2)], None);
+    (sample.verdict.lost_files, sample.faults[1].held) = (vec![lost(1), lost(2)], None);
     for index in [6, 8, 10] {
         let request = invocation(index, index, "add", 1);
         let mut failure = completion(index + 1, index, EventKind::Fail, 2);

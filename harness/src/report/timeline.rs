@@ -28,6 +28,7 @@ use super::plot::plot_rows;
 use super::record::record;
 use super::row::row;
 use super::shard_rows::shard_rows;
+use crate::timeline::Interval;
 use maud::{Markup, html};
 use ordeal_checker::history::Time;
 use ordeal_workloads::pairing::OperationStatus;
@@ -75,9 +76,9 @@ pub(super) fn timeline_section(run: &RunView<'_>, anomalies: &[ExplainedAnomaly<
 }
 
 fn legend(run: &RunView<'_>) -> Markup {
-    let injected = run.faults.iter().filter(|fault| fault.installed.is_some());
+    let injected = run.faults.iter().filter(|fault| fault.start().is_some());
     let clients = run.clients;
-    let classes = BTreeSet::from_iter(injected.map(|fault| fault.what.class()));
+    let classes = BTreeSet::from_iter(injected.map(|fault| fault.class));
     html! {
         p.legend {
             span.item { span.swatch.ok {} "ok: succeeded" }
@@ -92,7 +93,7 @@ fn legend(run: &RunView<'_>) -> Markup {
                 span.item { span.swatch.follows {} "responding" }
             }
             span.item { span.swatch.silent {} "unreachable" }
-            span.item { span.death { "✕" } " crash, " span.note { "✕" } " exit under a fault" }
+            span.item { span.process { "✕" } " crash, " span.note { "✕" } " exit under a fault" }
             @for class in classes { span.item { span class={ "swatch " (class) } {} (class) } }
             span.item { span.swatch.unconfirmed {} "unconfirmed fault" }
             span.zoom hidden {
@@ -155,7 +156,7 @@ fn underlay(run: &RunView<'_>, span: f64) -> Markup {
     html! {
         div.under aria-hidden="true" {
             @for (fault, window) in windows {
-                i class={ "tint " (fault.what.class()) } style=(interval_style(window)) {}
+                i class={ "tint " (fault.class) } style=(interval_style(window)) {}
             }
             div.ticks { @for tick in ticks(span) { i.line style={ "--a:" (tick) } {} } }
         }
@@ -188,7 +189,7 @@ fn phase_row(clients: &HistoryView) -> Markup {
     let ends = starts.skip(1).chain([clients.end]);
     let track = html! {
         @for ((phase, start), end) in phases.iter().zip(ends) {
-            div.phase style=(interval_style((*start, end))) title=(phase) { (phase) }
+            div.phase style=(interval_style(Interval::new(*start, end))) title=(phase) { (phase) }
         }
     };
     row("phases", "phase", BAND, &track)
@@ -226,15 +227,17 @@ fn node_rows(run: &RunView<'_>, end: Time) -> Markup {
             (row("node", &node.label(), NODE_HEIGHT, &html! {
                 @for (observed, until) in seen.iter().zip(ends) {
                     @let label = with_term(&observed.role, observed.term);
-                    @let window = (observed.time, until);
+                    @let window = Interval::new(observed.time, until);
                     div class={ "role " (class_of_role(&observed.role)) }
                         style=(interval_style(window))
-                        title={ (node.name) ": " (label) "\n" (at(window.0)) " – " (at(window.1)) }
+                        title={
+                            (node.name) ": " (label) "\n" (at(observed.time)) " – " (at(until))
+                        }
                         { (label) }
                 }
                 @for fault in run.faults.iter().filter(|fault| fault.nodes.contains(&node.name)) {
                     @if let Some(window) = fault.window(end) {
-                        i class={ "hit " (fault.what.class()) } style=(interval_style(window))
+                        i class={ "hit " (fault.class) } style=(interval_style(window))
                             title=(tooltip(fault, window)) {}
                     }
                 }

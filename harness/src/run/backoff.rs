@@ -4,8 +4,10 @@
 //! partition heals. However, the kernel counts retransmissions, and with that bound it drops a
 //! connection after 254 s. If faults last longer, the nodes get a larger bound.
 
-use crate::config::span::Intervals;
 use crate::plan::Plan;
+use crate::time::clock::{millis, nanos};
+use crate::timeline::{Interval, IntervalSet};
+use ordeal_checker::history::Time;
 use ordeal_nemesis::internal::ScheduledFault;
 use ordeal_nemesis::network::{Network, backoff_through, bound_backoff};
 use ordeal_nemesis::process::Prepare;
@@ -19,9 +21,16 @@ pub(super) fn bound_for(plan: &Plan) -> Duration {
 
 /// Returns the longest continuous period with an active fault, in milliseconds.
 fn longest_overlap_ms(faults: &[ScheduledFault]) -> u64 {
-    let periods = Intervals::merged(faults.iter().map(|fault| (fault.at_ms, fault.heal_ms())));
-    let lengths = periods.0.iter().map(|(start, end)| end - start);
-    lengths.max().unwrap_or(0)
+    let time = |ms: u64| Time(nanos(Duration::from_millis(ms)));
+    let period = |fault: &ScheduledFault| Interval::new(time(fault.at_ms), time(fault.heal_ms()));
+    let merged = IntervalSet::from_iter(faults.iter().map(period));
+    millis(
+        merged
+            .iter()
+            .map(Interval::length)
+            .max()
+            .unwrap_or_default(),
+    )
 }
 
 /// Returns the longest continuous period with an active fault. For a scenario, this is the sum of

@@ -11,7 +11,7 @@ use super::mortality::Mortality;
 use super::revival::Revival;
 use super::shards::Shards;
 use super::snapshot_signs::SnapshotSigns;
-use crate::evidence::NodeDeath;
+use crate::evidence::NodeExit;
 use crate::plan::Plan;
 use crate::target::parts::Status;
 use crate::target::{NodeReport, Target};
@@ -188,14 +188,14 @@ impl ClusterView {
     }
 
     /// Records that a node has exited on its own. Returns true if no fault can excuse that.
-    pub(super) fn record_exit(&self, death: &NodeDeath, topology: &Topology) -> bool {
+    pub(super) fn record_exit(&self, death: &NodeExit, topology: &Topology) -> bool {
         let mut mortality = self.mortality.lock();
         let is_unexplained = mortality.record_exit(death);
 
         if is_unexplained {
-            let node = death.death.node;
+            let node = death.process.node;
             let has_responded = |since| self.has_responded_since(node, since);
-            let will_restart = self.revival.restart_if_known(&death.death, has_responded);
+            let will_restart = self.revival.restart_if_known(&death.process, has_responded);
             if will_restart {
                 mortality.expect_back(node);
             }

@@ -18,7 +18,7 @@ use super::setting::{RunSetting, Watchers};
 use super::tasks::Tasks;
 use crate::checks::{Circumstances, Symptom};
 use crate::config::version;
-use crate::evidence::NodeDeath;
+use crate::evidence::NodeExit;
 use crate::finding::facts::ActiveFaults;
 use crate::plan::Plan;
 use administration::Administration;
@@ -36,7 +36,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 /// The unexpected node exits so far, shared with the threads that wait for the processes.
-type Deaths = Arc<Mutex<Vec<NodeDeath>>>;
+type Deaths = Arc<Mutex<Vec<NodeExit>>>;
 
 /// A running cluster and the fault backends that act on it.
 pub(super) struct DeployedCluster {
@@ -182,7 +182,7 @@ impl DeployedCluster {
     }
 
     /// Returns the unexpected node exits so far.
-    pub(super) fn deaths(&self) -> Vec<NodeDeath> {
+    pub(super) fn deaths(&self) -> Vec<NodeExit> {
         self.deaths.lock().clone()
     }
 
@@ -254,11 +254,11 @@ fn exit_handler(
 
     Box::new(move |death| {
         let node = death.node;
-        let exit = NodeDeath {
+        let exit = NodeExit {
             time: clock.now(),
             transition: roster.transition(node),
             has_requested_restart: cluster.revival.is_requested(node),
-            death,
+            process: death,
         };
         deaths.lock().push(exit.clone());
 
@@ -272,8 +272,8 @@ fn exit_handler(
         }
 
         let is_crash = cluster.record_exit(&exit, &topology);
-        live.print_death(&exit.death, is_crash);
-        let is_new = is_crash && !cluster.revival.is_known(&exit.death);
+        live.print_death(&exit.process, is_crash);
+        let is_new = is_crash && !cluster.revival.is_known(&exit.process);
         if is_new && let Some(violation) = &violation {
             // Only the first violation is kept.
             let _ = violation.set(format!("{node} crashed"));

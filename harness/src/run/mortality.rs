@@ -6,7 +6,8 @@
 //! earlier, this module builds provisional reports from the progress updates of the faults.
 
 use crate::checks::{Circumstances, Symptom};
-use crate::evidence::{NodeDeath, Transition};
+use crate::evidence::{NodeExit, Transition};
+use crate::timeline::Fault;
 use ordeal_checker::history::Time;
 use ordeal_nemesis::Node;
 use ordeal_nemesis::injector::FaultPhase;
@@ -71,13 +72,13 @@ impl Mortality {
     pub(super) fn may_excuse(&mut self, symptom: Symptom<'_>) -> bool {
         // Only an exit has a pid. The rules match other symptoms by node, so any pid will do.
         let pid = match symptom {
-            Symptom::Exit(exit) => exit.death.pid,
+            Symptom::Exit(exit) => exit.process.pid,
             _ => 0,
         };
         for report in self.faults.values_mut() {
             let affected_node = symptom.node().filter(|node| report.nodes.contains(node));
             report.met_by = Vec::from_iter(affected_node.map(|node| (node, pid)));
-            if Circumstances::during_run(std::slice::from_ref(report)).excuses(symptom) {
+            if Circumstances::during_run(&[Fault::of(report)]).excuses(symptom) {
                 return true;
             }
         }
@@ -86,8 +87,8 @@ impl Mortality {
 
     /// Records an exit. Returns true if it is a new crash: no fault can excuse it, and its node
     /// does not count as dead already.
-    pub(super) fn record_exit(&mut self, exit: &NodeDeath) -> bool {
-        let UnexpectedExit { node, pid, .. } = exit.death;
+    pub(super) fn record_exit(&mut self, exit: &NodeExit) -> bool {
+        let UnexpectedExit { node, pid, .. } = exit.process;
         self.exits.insert((node, pid), exit.time);
         if self.may_excuse(Symptom::Exit(exit)) {
             return false;

@@ -29,6 +29,7 @@ mod warm_up;
 mod deadlock;
 mod healed;
 mod prompt;
+mod remains;
 mod shard_probe;
 
 use super::audit::Audit;

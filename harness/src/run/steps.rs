@@ -15,6 +15,7 @@ use super::session::run_session;
 use crate::checks::{Circumstances, outage};
 use crate::finding::anomaly_kind::AnomalyKind;
 use crate::plan::{Plan, PlannedWorkers};
+use crate::timeline::PlayedEpisode;
 use ordeal_nemesis::Node;
 use ordeal_nemesis::internal::{
     Engine, EngineSettings, Episode, EpisodeListener, EpisodeRecord, FaultDriver, FaultKind,
@@ -213,7 +214,8 @@ impl EpisodeListener for StepRunner<'_> {
 
         // `end` runs before the verdict, so only an outage that no excuse can cover is certain.
         let is_certain = |symptom| !Circumstances::during_run(&[]).has_excuse_for(symptom);
-        let is_violation = outage(&record, self.forbids_outages()).is_some_and(is_certain);
+        let episode = PlayedEpisode::of(&record);
+        let is_violation = outage(&episode, self.forbids_outages()).is_some_and(is_certain);
         if is_violation {
             // This fails if the run already has a violation, which then stays the reason.
             let _ = violation.set(format!("an outage in {}", record.theme));

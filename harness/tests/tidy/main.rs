@@ -129,6 +129,12 @@ const BAD: &[(&str, &str, &str, &[usize])] = &[
         "use std::time::{Duration, Instant};\n",
         &[1],
     ),
+    (
+        "typed_rules",
+        "harness/src/checks/a.rs",
+        "use crate::evidence::RunRecord;\nmod tests {\n    use crate::evidence::Evidence;\n}\n",
+        &[1],
+    ),
     ("first_line", "checker/src/a.rs", "use std::fmt;\n", &[1]),
     (
         "names",

@@ -56,6 +56,16 @@ const PURE_CORES: &[(&str, &[&str])] = &[
     ("target-node/src/raft", RAFT_FORBIDDEN),
     ("harness/src/checks", CHECKS_FORBIDDEN),
 ];
+/// The stored records, which only the timeline may decode for the verdict rules.
+const STORED_RECORDS: &[&str] = &[
+    "crate::evidence",
+    "Confirmation",
+    "EpisodeRecord",
+    "FaultEffect",
+    "FaultReport",
+    "RoundRecord",
+    "StepEvent",
+];
 /// Terms that are not used in the field, each with its replacement.
 const NONSTANDARD_TERMS: &[(&str, &str)] = &[
     ("convict", "report a violation"),
@@ -195,6 +205,7 @@ pub(crate) const RULES: &[(&str, Rule)] = &[
     ("manifest", manifest),
     ("node_interface", node_interface),
     ("pure_core", pure_core),
+    ("typed_rules", typed_rules),
     ("first_line", first_line),
     ("columns", columns),
     ("names", names),
@@ -287,6 +298,22 @@ fn pure_core(source: &Source) -> Vec<Offense> {
         });
         if let Some(foreign) = foreign {
             offenses.push(source.offense(line, format!("{core} may not use {foreign}")));
+        }
+    }
+    offenses
+}
+
+/// The verdict rules read the timeline, and no stored record. Their tests may build such records.
+fn typed_rules(source: &Source) -> Vec<Offense> {
+    if !source.path.starts_with("harness/src/checks") || source.path.contains("/tests") {
+        return Vec::new();
+    }
+    let rules = source.code.split("mod tests {").next().unwrap_or_default();
+    let mut offenses = Vec::new();
+    for (line, path) in paths_in(rules) {
+        if let Some(record) = STORED_RECORDS.iter().find(|it| path.contains(**it)) {
+            let message = format!("a rule may not use {record}; add what it needs to the timeline");
+            offenses.push(source.offense(line, message));
         }
     }
     offenses

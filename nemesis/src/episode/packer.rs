@@ -154,7 +154,7 @@ impl Packer<'_> {
     /// Rewrites the `episodes` of a run without a set time, with fewer rounds of those that are too
     /// long. Cheap rounds thus stay, however slow the elections are. Some situations of the
     /// themes for protocol events need five nodes, so a larger cluster keeps all their rounds. It
-    /// also keeps those in which a node lags. A theme with pairs needs all its rounds to cover them.
+    /// also keeps those in which a node lags. A theme with pairs needs a round for each pair.
     fn shorten_default_run(&self, episodes: &[Episode]) -> Packed {
         let estimate_of = |theme: &Theme| {
             let own = episodes.iter().find(|episode| episode.theme == theme.name);

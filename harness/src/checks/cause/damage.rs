@@ -5,12 +5,12 @@
 //! The *scene* of an anomaly holds its operations, and the window of time in which the object must
 //! have gone wrong. A *root* is a lost or duplicated write, which can explain other anomalies.
 
-use super::Course;
 use super::scene::Scene;
 use super::witnesses::{Witness, Witnesses};
 use crate::checks::diagnosis::{Diagnosis, Subject, can_explain};
 use crate::finding::anomaly_kind::AnomalyKind;
 use crate::finding::axis::Axis;
+use crate::timeline::Timeline;
 use ordeal_checker::finding::Validity;
 use ordeal_checker::history::Time;
 use std::collections::{BTreeMap, BTreeSet};
@@ -62,12 +62,12 @@ pub(super) fn has_object(diagnosis: &Diagnosis<'_>) -> bool {
 pub(super) fn by_object<'a>(
     diagnoses: &'a [Diagnosis<'a>],
     witnesses: &'a Witnesses,
-    course: &Course<'_>,
+    timeline: &Timeline,
 ) -> Vec<Damage<'a>> {
     let mut all = Vec::new();
     let mut violations = Vec::new();
     for diagnosis in diagnoses {
-        match Scene::of(diagnosis, witnesses, course) {
+        match Scene::of(diagnosis, witnesses, timeline) {
             Some(scene) if has_object(diagnosis) => violations.push(Violation {
                 diagnosis,
                 scene,

@@ -1,116 +1,142 @@
-//! Lists the faults that can have caused an incident, and names one if evidence ties it to that.
+//! Lists the faults that can have caused an anomaly, and names one of them if evidence ties it to
+//! the anomaly. Two kinds of evidence count:
 //!
-//! An *incident* is the first anomaly of one object. Its *window* is the time in which the object
-//! must have gone wrong, and its *scene* adds the operations involved. Two kinds of evidence count:
-//! a node answered while a partition had cut it off, or a fault destroyed the data that is missing.
+//! - **A node answered without a majority.** Example: n3 is isolated from 5 s to 9 s, and returns
+//!   a stale value at 7 s.
+//! - **A fault destroyed the data that is missing.** Example: a write is acknowledged, all nodes
+//!   lose power, and it is gone.
+//!
+//! A guess is often wrong, so no fault is named if the evidence points at two.
 
-use super::Course;
-use super::damage::Damage;
 use super::scene::{Effect, Scene};
-use super::witnesses::{Witness, Witnesses};
-use crate::evidence::fault_view::{FaultView, TimeInterval};
-use crate::finding::facts::{Cause, Incident, Link, Window};
+use super::witnesses::Witnesses;
+use crate::finding::details;
+use crate::finding::facts::{Cause, Link};
+use crate::timeline::{Fault, Interval};
+use ordeal_checker::finding::Anomaly;
 use ordeal_checker::history::Time;
 use ordeal_nemesis::Shape;
 use ordeal_nemesis::internal::{ActionSpec, majority};
 use std::path::Path;
 
-/// Returns the ids of the faults that were in effect at any time during `window`.
-///
-/// A fault outlasts its heal: it is in effect until each of its nodes has acknowledged a write.
-pub(super) fn candidates(window: Window, witnesses: &Witnesses, course: &Course<'_>) -> Vec<u32> {
-    let is_in_effect = |fault: &&FaultView| {
-        let Some((start, healed)) = interval(fault) else {
-            return false;
+/// Returns the ids of the `faults` that were in effect at some time in `window`.
+pub(super) fn candidates(window: Interval, faults: &[Fault], witnesses: &Witnesses) -> Vec<u32> {
+    let mut ids = Vec::new();
+    for fault in faults.iter().filter(|fault| fault.may_have_disturbed()) {
+        let Some(mut in_effect) = fault.active() else {
+            continue;
         };
-        let recoveries =
-            (fault.nodes.iter()).filter_map(|node| witnesses.next_served(node, healed));
-        start <= window.to && recoveries.fold(healed, Time::max) >= window.from
-    };
+        // A fault outlasts its heal: a restarted node first replays its log, for example. It is in
+        // effect until each of its nodes has acknowledged a write again.
+        let heal = in_effect.last();
+        for node in &fault.targets {
+            if let Some(served) = witnesses.next_served(*node, heal) {
+                in_effect = in_effect.joined(Interval::at(served));
+            }
+        }
 
-    let effective = (course.faults.iter()).filter(|fault| fault.may_have_disturbed());
-    effective.filter(is_in_effect).map(|it| it.id).collect()
+        if in_effect.overlaps(window) {
+            ids.push(fault.id);
+        }
+    }
+    ids
 }
 
-/// Returns the only candidate of `incident` that evidence ties to its `damage`, if there is one.
+/// Returns the only one of `candidates` that evidence ties to the anomaly of `scene`, in a cluster
+/// of `node_count` nodes.
 ///
 /// A partition can be blamed only if the history `knows_responders`: it names the node that
-/// answered each operation, and not only the node to which the operation was sent.
+/// answered each operation. Otherwise the client may have turned to a node on the other side.
 pub(super) fn cause(
-    damage: &Damage<'_>,
-    incident: &Incident,
-    course: &Course<'_>,
+    scene: &Scene<'_>,
+    candidates: &[&Fault],
+    node_count: usize,
     knows_responders: bool,
 ) -> Option<Cause> {
-    let scene = damage.scene.as_ref()?;
-    let faults = course.faults.iter();
-    let candidates = Vec::from_iter(faults.filter(|it| incident.candidates.contains(&it.id)));
-
-    let partitions = (candidates.iter().copied())
-        .filter(|fault| knows_responders && was_answered_alone(scene, fault, course.nodes))
-        .map(|fault| (fault, Link::AnsweredAlone));
-    let destructions = destroyers(scene, &candidates, course.nodes).into_iter();
-    let mut tied = partitions.chain(destructions.map(|fault| (fault, Link::Destroyed)));
-
-    let (fault, link) = tied.next()?;
-    let is_only_one = tied.next().is_none();
-    is_only_one.then_some(Cause {
-        fault: fault.id,
-        link,
-    })
-}
-
-/// Returns the period in which `fault` was active. That of an unhealed fault never ends.
-fn interval(fault: &FaultView) -> Option<TimeInterval> {
-    fault.window(Time(u64::MAX))
-}
-
-/// Returns true if a node received and answered one of the operations of `scene` while `fault`
-/// separated it from a majority of all `nodes`.
-pub(super) fn was_answered_alone(scene: &Scene<'_>, fault: &FaultView, nodes: usize) -> bool {
-    let Some((start, end)) = interval(fault) else {
-        return false;
-    };
-    let is_alone = |operation: &&Witness| {
-        let is_cut_off = (operation.node.iter()).any(|node| fault.nodes.contains(node));
-        operation.is_ok && is_cut_off && start <= operation.invoked && operation.completed <= end
-    };
-    leaves_majority(&fault.what.action, nodes) && scene.operations.iter().any(is_alone)
-}
-
-/// Returns the `candidates` that destroyed the data whose absence `scene` shows.
-///
-/// No record shows which bytes held a write, so the evidence is indirect:
-///
-/// - A power loss drops the latest writes. It is blamed for a lost write if no later write survived
-///   until it began, no other fault removed nodes, and it hit a majority of all `nodes`. If it hit
-///   fewer, the others may have had a copy.
-/// - A node that fails after a restart may have hit older damage. A fault is blamed only if the
-///   node's output names a file that the fault changed.
-fn destroyers<'a>(
-    scene: &Scene<'_>,
-    candidates: &[&'a FaultView],
-    nodes: usize,
-) -> Vec<&'a FaultView> {
-    let mut faults = candidates.to_vec();
-    match scene.effect {
-        Effect::Conflict => faults.clear(),
-        Effect::Loss { next_survivor } => {
-            faults.retain(|fault| removes_nodes(fault) && fault.installed <= Some(next_survivor));
-            let is_only_fault = faults.len() == 1;
-            faults.retain(|fault| is_only_fault && !fault.lost_data.is_empty());
-            faults.retain(|fault| fault.nodes.len() >= majority(nodes));
-        }
-        Effect::Failure(anomaly) => {
-            let output = anomaly.details.to_string();
-            faults.retain(|fault| fault.lost_data.iter().any(|it| anomaly.nodes.contains(it)));
-            faults.retain(|fault| fault.lost_files.iter().any(|it| names_file(&output, it)));
+    let mut tied = Vec::new();
+    for fault in candidates {
+        if knows_responders && was_answered_alone(scene, fault, node_count) {
+            tied.push((fault.id, Link::AnsweredAlone));
         }
     }
 
-    // A fault can only have destroyed what was written or served before it.
-    faults.retain(|fault| fault.installed >= Some(scene.began));
-    faults
+    let destroyers = match scene.effect {
+        Effect::Conflict => Vec::new(),
+        Effect::Loss { next_survivor } => {
+            Vec::from_iter(destroyer_of_write(candidates, next_survivor, node_count))
+        }
+        Effect::Failure(anomaly) => destroyers_of_files(candidates, anomaly),
+    };
+    for fault in destroyers {
+        // A fault can only have destroyed what was written or served before it.
+        if fault.start().is_some_and(|start| start >= scene.began) {
+            tied.push((fault.id, Link::Destroyed));
+        }
+    }
+
+    let [(fault, link)] = &tied[..] else {
+        return None;
+    };
+    Some(Cause {
+        fault: *fault,
+        link: link.clone(),
+    })
+}
+
+/// Returns true if a node received and answered one of the operations of `scene` while `fault`
+/// separated it from a majority of the `node_count` nodes.
+pub(super) fn was_answered_alone(scene: &Scene<'_>, fault: &Fault, node_count: usize) -> bool {
+    let Some(active) = fault.active() else {
+        return false;
+    };
+    if !leaves_majority(&fault.as_injected.action, node_count) {
+        return false;
+    }
+
+    scene.operations.iter().any(|operation| {
+        let is_cut_off = operation.node.is_some_and(|it| fault.targets.contains(&it));
+        operation.is_ok && is_cut_off && active.covers(operation.during())
+    })
+}
+
+/// Returns the fault that destroyed a lost write. `next_survivor` is the time of the next similar
+/// write that was not lost.
+///
+/// No record shows which bytes held the write. But a power loss drops only the latest writes, so
+/// one that began after a later write had survived is not to blame.
+fn destroyer_of_write<'a>(
+    candidates: &[&'a Fault],
+    next_survivor: Time,
+    node_count: usize,
+) -> Option<&'a Fault> {
+    let mut suspects = candidates.to_vec();
+    suspects.retain(|fault| fault.start().is_some_and(|start| start <= next_survivor));
+    suspects.retain(|fault| removes_nodes(fault));
+
+    // If a second fault also removed nodes, either may be the cause.
+    let [fault] = suspects[..] else {
+        return None;
+    };
+    if fault.lost_data.is_empty() {
+        return None; // It destroyed nothing, as with a kill or a partition.
+    }
+    if fault.targets.len() < majority(node_count) {
+        return None; // Another node may have had a copy.
+    }
+    Some(fault)
+}
+
+/// Returns the faults that destroyed data in a file which the failed node's output names.
+///
+/// A node that fails after a restart may have hit older damage, so the restart alone is no proof.
+fn destroyers_of_files<'a>(candidates: &[&'a Fault], failure: &Anomaly) -> Vec<&'a Fault> {
+    let failed_nodes = details::nodes(failure);
+    let output = failure.details.to_string();
+
+    let mut destroyers = candidates.to_vec();
+    destroyers.retain(|fault| fault.lost_data.iter().any(|it| failed_nodes.contains(it)));
+    destroyers.retain(|fault| fault.lost_files.iter().any(|it| names_file(&output, it)));
+    destroyers
 }
 
 /// Returns true if `text` has a path that ends with `file`. A plain word is not a path.
@@ -121,16 +147,19 @@ fn names_file(text: &str, file: &str) -> bool {
 }
 
 /// Returns true if `fault` stops its nodes or cuts them off from their peers.
-fn removes_nodes(fault: &FaultView) -> bool {
-    fault.what.action.cuts_off_nodes() || !fault.restarted.is_empty()
+fn removes_nodes(fault: &Fault) -> bool {
+    fault.as_injected.action.cuts_off_nodes() || !fault.restarted.is_empty()
 }
 
-/// Returns true if `fault` separates its smaller side from a majority of all `nodes`.
-pub(super) fn leaves_majority(fault: &ActionSpec, nodes: usize) -> bool {
+/// Returns true if `fault` separates its smaller side from a majority of the `node_count` nodes.
+pub(super) fn leaves_majority(fault: &ActionSpec, node_count: usize) -> bool {
     let other_side = match fault {
-        ActionSpec::Partition(Shape::Isolate(_) | Shape::IsolateLeader) => nodes.saturating_sub(1),
+        ActionSpec::Partition(Shape::Isolate(_) | Shape::IsolateLeader) => {
+            node_count.saturating_sub(1)
+        }
         ActionSpec::Partition(Shape::Halves { left, right }) => left.len().max(right.len()),
+        // In a ring, a bridge or a one-way partition, every node still hears from some other.
         _ => 0,
     };
-    other_side >= majority(nodes).max(1)
+    other_side >= majority(node_count).max(1)
 }

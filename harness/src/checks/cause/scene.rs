@@ -12,15 +12,16 @@
 //! A [`Scene`] is that window together with the anomaly's operations, its *witnesses*. The
 //! *observer* is the operation that returned the illegal result.
 
-use super::Course;
 use super::witnesses::{Witness, Witnesses};
 use crate::checks::diagnosis::{Diagnosis, Subject};
 use crate::finding::anomaly_kind::AnomalyKind;
 use crate::finding::axis::Axis;
 use crate::finding::details;
 use crate::finding::facts::Window;
+use crate::timeline::{Interval, Timeline};
 use ordeal_checker::finding::Anomaly;
 use ordeal_checker::history::Time;
+use ordeal_nemesis::Node;
 
 /// The way in which an anomaly shows, which determines the evidence that can explain it.
 #[derive(Clone, Copy, Debug)]
@@ -56,7 +57,7 @@ impl<'a> Scene<'a> {
     pub(super) fn of(
         diagnosis: &Diagnosis<'a>,
         witnesses: &'a Witnesses,
-        course: &Course<'_>,
+        timeline: &Timeline,
     ) -> Option<Self> {
         if diagnosis.axis == Axis::Trace {
             return None;
@@ -68,7 +69,7 @@ impl<'a> Scene<'a> {
         };
         let operations = Vec::from_iter(events.iter().filter_map(|it| witnesses.get(*it)));
         match diagnosis.writes.first().and_then(|it| witnesses.get(*it)) {
-            _ if operations.is_empty() => Scene::of_failure(diagnosis.anomaly, witnesses, course),
+            _ if operations.is_empty() => Scene::of_failure(diagnosis.anomaly, witnesses, timeline),
             Some(write) => Some(Scene::of_write(diagnosis, write, &operations, witnesses)),
             None => Scene::of_conflict(diagnosis, operations, witnesses),
         }
@@ -180,23 +181,26 @@ impl<'a> Scene<'a> {
     fn of_failure(
         anomaly: &'a Anomaly,
         witnesses: &Witnesses,
-        course: &Course<'_>,
+        timeline: &Timeline,
     ) -> Option<Self> {
         let to = details::time(anomaly).or(details::last_failure_time(anomaly))?;
 
-        // If a node stopped answering status polls before it failed, search for the cause from then
-        // on, or from its last acknowledged write if that is earlier.
-        let last_served = |node: &String| {
-            let mut statuses = course.observations.iter();
-            let last = statuses.rfind(|seen| seen.time <= to && seen.node == *node);
-            let silent_since = last.filter(|it| it.role == "silent").map(|it| it.time);
-            (witnesses.last_served(node, to).into_iter()).chain(silent_since)
-        };
-        let began = (anomaly.nodes.iter().flat_map(last_served).min()).unwrap_or(to);
+        // Search for the cause from the last sign of health on: the node's last acknowledged write,
+        // or the time at which it stopped answering status polls.
+        let nodes = details::nodes(anomaly);
+        let mut began = to;
+        for node in &nodes {
+            let last_served = witnesses.last_served(*node, to);
+            let silent_since = timeline.statuses.silent_since(*node, to);
+            began = (last_served.into_iter().chain(silent_since)).fold(began, Time::min);
+        }
 
-        let since_served = Window { from: began, to };
-        let last_load = |node: &String| last_load(node, since_served, course);
-        let from = (anomaly.nodes.iter().filter_map(last_load)).fold(began, Time::min);
+        let mut from = began;
+        for node in nodes {
+            if let Some(start) = previous_start(node, Interval::new(began, to), timeline) {
+                from = from.min(start);
+            }
+        }
 
         // A crash has an exact time. A missed recovery is noticed only once its time limit has
         // passed, so it is dated by the time at which the node last served.
@@ -217,11 +221,20 @@ impl<'a> Scene<'a> {
 ///
 /// A running node does not notice that its files are damaged. So the damage that a restart reveals
 /// may date from any time since the previous start, which last proved the files intact.
-fn last_load(node: &String, since_served: Window, course: &Course<'_>) -> Option<Time> {
-    let restarts = (course.faults.iter()).filter(|fault| fault.restarted.contains(node));
-    let outages = restarts.filter_map(|fault| fault.window(Time(u64::MAX)));
-    let starts = outages.filter_map(|(stop, start)| (stop <= since_served.to).then_some(start));
-
-    let (earlier, later): (Vec<Time>, Vec<Time>) = starts.partition(|it| *it < since_served.from);
-    (!later.is_empty()).then(|| earlier.into_iter().max().unwrap_or(Time(0)))
+fn previous_start(node: Node, since_served: Interval, timeline: &Timeline) -> Option<Time> {
+    let mut previous = Time(0);
+    let mut was_restarted = false;
+    for fault in timeline
+        .faults
+        .iter()
+        .filter(|it| it.restarted.contains(&node))
+    {
+        let Some(down) = fault.active() else { continue };
+        if down.overlaps(since_served) {
+            was_restarted = true;
+        } else if down.last() < since_served.start {
+            previous = previous.max(down.last());
+        }
+    }
+    was_restarted.then_some(previous)
 }

@@ -11,6 +11,7 @@ use crate::checks::diagnosis::{diagnose, written_elements};
 use crate::finding::facts::{Link, Window};
 use crate::finding::traits::Responder;
 use crate::tests::{events_of, observation, verdict_of};
+use crate::timeline;
 use ordeal_checker::finding::{Anomaly, Finding};
 use ordeal_checker::history::Event;
 use serde_json::{from_value, json};
@@ -40,19 +41,12 @@ fn groups_of(verdict: &Verdict, events: &[Event], faults: &[Fault<'_>]) -> Vec<G
     let Ok(diagnoses) = diagnose(verdict, true, history);
     let Ok(witnesses) = Witnesses::of(&diagnoses, history, &class);
 
-    let faults = faults.iter().map(|(what, nodes, from, to)| {
-        FaultView::sample(
-            what,
-            &Vec::from_iter(nodes.split(' ')),
-            (ms(*from), ms(*to)),
-        )
-    });
-    let course = Course {
-        faults: &Vec::from_iter(faults),
-        observations: &[observation(0, "n1", "leader", Some(1))],
-        nodes: 3,
-    };
-    groups(verdict, &diagnoses, &witnesses, &course)
+    let faults = faults
+        .iter()
+        .map(|(what, nodes, from, to)| timeline::Fault::sample(what, nodes, ms(*from), ms(*to)));
+    let statuses = [observation(0, "n1", "leader", Some(1))];
+    let timeline = Timeline::sample(3, faults.collect(), &statuses);
+    groups(verdict, &diagnoses, &witnesses, &timeline)
 }
 
 fn groups_in(workload: &str, events: &[Event], faults: &[Fault<'_>]) -> Vec<Group> {
@@ -372,12 +366,8 @@ fn first_axis(read_at: u64) -> Axis {
     let history = || Ok(events.clone().into_iter());
     let Ok(diagnoses) = diagnose(&verdict, true, history);
     let Ok(witnesses) = Witnesses::of(&diagnoses, history, &|_: &Event| None);
-    let course = Course {
-        faults: &[],
-        observations: &[],
-        nodes: 5,
-    };
-    groups(&verdict, &diagnoses, &witnesses, &course)[0]
+    let timeline = Timeline::sample(5, Vec::new(), &[]);
+    groups(&verdict, &diagnoses, &witnesses, &timeline)[0]
         .first
         .axis
 }

@@ -2,55 +2,57 @@
 //! and whether a node answered while it was cut off. A known finding can be restricted to certain
 //! traits.
 //!
-//! The inputs are the anomaly's [`Scene`], which holds its times and its operations, and the run's
-//! [`Course`], which holds the faults and the polled statuses. A [`Witness`] is one operation of
-//! the anomaly, with its times and its node.
+//! Example: a user has accepted stale reads at followers. A stale read at the leader has other
+//! traits, and so is still reported.
 
-use super::Course;
 use super::evidence::was_answered_alone;
 use super::scene::Scene;
 use super::witnesses::Witness;
-use crate::evidence::POLL_LAG_NS;
 use crate::finding::traits::{Responder, Traits};
+use crate::timeline::{Fault, POLL_LAG, Role, Statuses, Timeline};
 
-/// Returns the traits of the anomaly that `scene` describes.
+/// Returns the traits of the anomaly that `scene` describes. In `faults`, repetitions are joined.
 ///
 /// `knows_responders` says whether the history names the node that answered each operation, and not
 /// only the node to which it was sent.
-pub(super) fn of(scene: &Scene<'_>, course: &Course<'_>, knows_responders: bool) -> Traits {
+pub(super) fn of(
+    scene: &Scene<'_>,
+    faults: &[Fault],
+    timeline: &Timeline,
+    knows_responders: bool,
+) -> Traits {
     // The culprit is the lost or duplicated write, or else the operation with the illegal result.
-    let culprit = scene.culprit;
-    let is_cut_off =
-        || (course.faults.iter()).any(|fault| was_answered_alone(scene, fault, course.nodes));
+    let Some(culprit) = scene.culprit else {
+        return Traits::default();
+    };
+    let is_cut_off = (faults.iter()).any(|it| was_answered_alone(scene, it, timeline.node_count));
 
     Traits {
         // As in Jepsen, `f` is the name of the operation's function, such as `read`.
-        operation: culprit.map(|operation| operation.f.clone()),
-        answered_by: culprit.and_then(|operation| responder(operation, course)),
-        cut_off: (knows_responders && culprit.is_some()).then(is_cut_off),
+        operation: Some(culprit.f.clone()),
+        answered_by: responder(culprit, &timeline.statuses),
+        cut_off: knows_responders.then_some(is_cut_off),
     }
 }
 
 /// Returns the role of the node that answered `operation`, if the target reports leaders.
 ///
 /// Statuses are polled, so they lag. The node counts as a leader if it claimed to be one in its
-/// last status before the operation, during the operation, or within [`POLL_LAG_NS`] after it.
-fn responder(operation: &Witness, course: &Course<'_>) -> Option<Responder> {
-    let node = operation.node.as_ref().filter(|_| operation.is_ok)?;
-    if course.observations.iter().all(|it| it.role != "leader") {
+/// last answer before the operation, during the operation, or within [`POLL_LAG`] after it.
+fn responder(operation: &Witness, statuses: &Statuses) -> Option<Responder> {
+    let node = operation.node?;
+    if !operation.is_ok || !statuses.has_leader() {
         return None;
     }
 
-    // The role `silent` only records that the node did not answer a poll.
-    let own = (course.observations.iter()).filter(|it| it.node == *node && it.role != "silent");
-    let before = own.clone().rfind(|it| it.time <= operation.invoked);
-    let until = operation.completed.0.saturating_add(POLL_LAG_NS);
-    let during = own.filter(|it| (operation.invoked.0..=until).contains(&it.time.0));
+    let answers = || statuses.of_node(node).filter(|it| it.role != Role::Silent);
+    let before = answers().rfind(|answer| answer.time <= operation.invoked);
+    let period = operation.during().extended(POLL_LAG);
+    let during = answers().filter(|answer| period.contains(answer.time));
 
-    let has_led = (before.into_iter().chain(during)).any(|it| it.role == "leader");
-    Some(if has_led {
-        Responder::Leader
+    if (before.into_iter().chain(during)).any(|answer| answer.role == Role::Leader) {
+        Some(Responder::Leader)
     } else {
-        Responder::Follower
-    })
+        Some(Responder::Follower)
+    }
 }

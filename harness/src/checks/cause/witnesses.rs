@@ -7,9 +7,10 @@
 mod survivors;
 
 use crate::checks::diagnosis::{Diagnosis, written_elements};
-use crate::evidence::fault_view::TimeInterval;
+use crate::timeline::{Interval, operation};
 use ordeal_checker::finding::Validity;
 use ordeal_checker::history::{Event, Time};
+use ordeal_nemesis::Node;
 use ordeal_workloads::pairing::{Operation, Pairing};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,11 +21,11 @@ use survivors::Survivors;
 pub(crate) struct Witnesses {
     /// The operations of the anomalies, by the index of their invocations.
     named: BTreeMap<u64, Witness>,
-    /// The invocation and completion of the acknowledged writes that were sent to each node.
-    served: BTreeMap<String, Vec<(Time, Time)>>,
-    /// The invocation and completion of the writes that have the same workload and function as a
-    /// lost one, but survived. They are in order of invocation.
-    survivors: Vec<(Time, Time)>,
+    /// The acknowledged writes that were sent to each node, in order of completion.
+    served: BTreeMap<Node, Vec<Interval>>,
+    /// The writes that have the same workload and function as a lost one, but survived. They are in
+    /// order of invocation.
+    survivors: Vec<Interval>,
     /// The results that show each value which one of `named` wrote.
     sightings: BTreeMap<Datum, Vec<Moment>>,
     /// The successful operations on each key of `named`.
@@ -41,7 +42,7 @@ pub(super) struct Witness {
     pub(super) written: Vec<Datum>,
     pub(super) invoked: Time,
     pub(super) completed: Time,
-    pub(super) node: Option<String>,
+    pub(super) node: Option<Node>,
     pub(super) is_ok: bool,
     pub(super) is_final: bool,
     is_write: bool,
@@ -59,7 +60,7 @@ pub(super) struct Datum {
 struct Moment {
     invoked: Time,
     completed: Time,
-    node: Option<String>,
+    node: Option<Node>,
 }
 
 impl Witnesses {
@@ -116,10 +117,10 @@ impl Witnesses {
 
         if is_write
             && operation.success().is_some()
-            && let Some(node) = &operation.invocation.node
+            && let Some(node) = operation::node(&operation.invocation)
         {
-            let served = self.served.entry(node.clone()).or_default();
-            served.push((operation.invoked(), completed));
+            let served = self.served.entry(node).or_default();
+            served.push(operation::during(operation));
         }
     }
 
@@ -173,27 +174,26 @@ impl Witnesses {
 
     /// Returns the completion of the first write after `lost` that is like it, but survived.
     pub(super) fn next_survivor(&self, lost: &Witness) -> Option<Time> {
-        let next = (self.survivors).partition_point(|(invoked, _)| *invoked <= lost.completed);
-        self.survivors.get(next).map(|(_, completed)| *completed)
+        let next = (self.survivors).partition_point(|it| it.start <= lost.completed);
+        self.survivors.get(next)?.end
     }
 
     /// Returns the invocation of the last write that `node` had acknowledged by `time`.
-    pub(super) fn last_served(&self, node: &str, time: Time) -> Option<Time> {
+    pub(super) fn last_served(&self, node: Node, time: Time) -> Option<Time> {
         let (before, _) = self.served_around(node, time);
-        before.last().map(|(invoked, _)| *invoked)
+        Some(before.last()?.start)
     }
 
     /// Returns when `node` first acknowledged a write that was sent after `time`.
-    pub(super) fn next_served(&self, node: &str, time: Time) -> Option<Time> {
+    pub(super) fn next_served(&self, node: Node, time: Time) -> Option<Time> {
         let (_, after) = self.served_around(node, time);
-        let first = after.iter().find(|(invoked, _)| *invoked >= time);
-        first.map(|(_, completed)| *completed)
+        after.iter().find(|write| write.start >= time)?.end
     }
 
     /// Splits the writes of `node` into those that had completed by `time`, and the others.
-    fn served_around(&self, node: &str, time: Time) -> (&[TimeInterval], &[TimeInterval]) {
-        let served = self.served.get(node).map_or(&[][..], Vec::as_slice);
-        served.split_at(served.partition_point(|(_, completed)| *completed <= time))
+    fn served_around(&self, node: Node, time: Time) -> (&[Interval], &[Interval]) {
+        let served = self.served.get(&node).map_or(&[][..], Vec::as_slice);
+        served.split_at(served.partition_point(|write| write.last() <= time))
     }
 }
 
@@ -251,12 +251,16 @@ impl Moment {
         Moment {
             invoked: operation.invoked(),
             completed: operation.completed().unwrap_or(operation.invoked()),
-            node: operation.node().map(str::to_owned),
+            node: operation::responder(operation),
         }
     }
 }
 
 impl Witness {
+    pub(super) fn during(&self) -> Interval {
+        Interval::new(self.invoked, self.completed)
+    }
+
     /// Returns true if the operation attempted to change its object.
     pub(super) fn writes(&self) -> bool {
         self.is_write || !self.written.is_empty()

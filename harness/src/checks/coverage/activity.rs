@@ -1,27 +1,36 @@
-//! Counts the events that a run caused: elections, overlapping leaders, snapshots and membership
-//! changes.
+//! Counts what a run provoked: elections, two leaders at once, snapshots and membership changes.
 //!
-//! The counts depend on the nodes' own status reports, so they never affect the verdict.
+//! Example: n1 is isolated and still claims to lead, while n2 wins the next term. That is two
+//! elections, and one period with two leaders. A read that is sent to n1 in that period is counted
+//! too, because it is the read that may be stale.
+//!
+//! ```text
+//!   n1, term 1   ├──────────────────────┤
+//!   n2, term 2                ├──────────────────
+//!   n1 is superseded          ├─────────┤
+//! ```
+//!
+//! The counts depend on what the nodes say about themselves, so they never affect the verdict.
 
 use crate::custom::OperationKinds;
-use crate::evidence::{Evidence, Observation};
 use crate::finding::check::Check;
 use crate::finding::facts::ClusterActivity;
+use crate::time::clock::millis;
+use crate::timeline::{Audit, Interval, IntervalSet, Leadership, Run, operation};
 use ordeal_checker::finding::{Finding, Validity};
 use ordeal_checker::history::{Event, Time};
 use ordeal_nemesis::Node;
-use ordeal_nemesis::internal::Topology;
 use ordeal_workloads::Kind;
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
+use std::time::Duration;
 
-/// The shortest overlap of two leaders that is counted. Nodes are not polled at the same instant,
-/// so a clean handover can look like an overlap until the next poll. This is twice the default poll
+/// The shortest period with two leaders that is counted. Nodes are not polled at the same instant,
+/// so a clean handover can look like one until the next poll. This is twice the default poll
 /// interval.
-const OVERLAP_MIN_NS: u64 = 100_000_000;
+const OVERLAP_MIN: Duration = Duration::from_millis(100);
 
-/// The statistics that are copied from the trace finding.
-const TRACE_STATISTICS: [&str; 5] = [
+/// The counts that are taken from the nodes' protocol events.
+const AUDIT_COUNTS: [&str; 5] = [
     "snapshots",
     "snapshots_installed",
     "starts_from_snapshot",
@@ -29,95 +38,65 @@ const TRACE_STATISTICS: [&str; 5] = [
     "member_changes",
 ];
 
-/// A period in which a node reported itself as leader at every status poll.
-pub(super) struct Leadership<'a> {
-    node: &'a str,
-    /// The shard that it led, if its role has shards.
-    pub(super) shard: Option<&'a str>,
-    /// The leader's term, or 0 if the target has no terms.
-    term: u64,
-    pub(super) during: Range<Time>,
-}
-
-impl Leadership<'_> {
-    /// Returns the leader, unless the record names no valid node.
-    pub(super) fn node(&self) -> Option<Node> {
-        self.node.parse().ok()
-    }
-
-    /// Returns true if the leader is one of `nodes`.
-    pub(super) fn is_among(&self, nodes: &[Node]) -> bool {
-        self.node().is_some_and(|node| nodes.contains(&node))
-    }
-
-    /// Returns the group of the leader's role.
-    pub(super) fn group<'t>(&self, topology: &'t Topology) -> &'t str {
-        &topology.role_of(self.node().unwrap_or(Node(1))).group
-    }
-}
-
 /// The state of the `activity` check during one pass over the history.
 pub(super) struct Activity<'a> {
-    trace: Option<&'a Finding>,
+    audit: &'a Audit,
     kinds: OperationKinds,
     elections: u64,
-    /// For each node, the periods in which it claimed leadership although a newer leader existed.
-    /// The periods are sorted and disjoint. A node has one entry for each of its shards.
-    overlaps: Vec<(&'a str, Vec<Range<Time>>)>,
+    /// The periods in which a node claimed to lead although a newer leader existed. A node has one
+    /// entry for each of its shards.
+    superseded: Vec<(Node, IntervalSet)>,
     reads_at_old_leader: u64,
 }
 
 impl<'a> Activity<'a> {
-    pub(super) fn new(evidence: &'a Evidence) -> Self {
-        let all = leaderships(evidence, evidence.record.phases.recovered);
-        let topology = evidence.plan.cluster.topology();
-        // Each group and each shard has its own leader, so only their own leaderships can overlap.
-        let mut groups: BTreeMap<_, Vec<Leadership<'a>>> = BTreeMap::new();
-        for leadership in all {
-            let group = (leadership.group(&topology), leadership.shard);
-            groups.entry(group).or_default().push(leadership);
+    pub(super) fn new(Run { plan, timeline }: Run<'a>) -> Self {
+        // Each group and each shard elects its own leader, so two of different ones are no rivals.
+        let mut by_office: BTreeMap<_, Vec<&Leadership>> = BTreeMap::new();
+        for leadership in &timeline.leaderships {
+            let rivals = by_office.entry(leadership.office()).or_default();
+            rivals.push(leadership);
         }
 
-        Activity {
-            trace: evidence.record.trace.as_ref(),
-            kinds: evidence.plan.clients.kinds(),
-            elections: groups.values().map(|all| elections(all)).sum(),
-            overlaps: groups.values().flat_map(|all| overlaps(all)).collect(),
+        let mut activity = Activity {
+            audit: &timeline.audit,
+            kinds: plan.clients.kinds(),
+            elections: 0,
+            superseded: Vec::new(),
             reads_at_old_leader: 0,
+        };
+        for leaderships in by_office.values() {
+            activity.elections += elections(leaderships);
+            let superseded = superseded(leaderships, timeline.phases.recovered);
+            activity.superseded.extend(superseded);
         }
+        activity
     }
 
-    /// Counts `invocation` if it is a read sent to a superseded leader. Events may arrive in any
-    /// order.
+    /// Counts `invocation` if it is a read that was sent to a superseded leader.
     pub(super) fn record(&mut self, invocation: &Event) {
-        let node = invocation.node.as_deref();
-        let time = invocation.time;
-        let is_superseded = self.overlaps.iter().any(|(leader, overlaps)| {
-            let next = overlaps.get(overlaps.partition_point(|overlap| overlap.end <= time));
-            node == Some(leader) && next.is_some_and(|overlap| overlap.contains(&time))
-        });
+        let recipient = operation::node(invocation);
+        let is_superseded = (self.superseded.iter())
+            .any(|(node, periods)| Some(*node) == recipient && periods.contains(invocation.time));
         if is_superseded && self.kinds.kind(&invocation.f, &invocation.value) == Kind::Read {
             self.reads_at_old_leader += 1;
         }
     }
 
-    /// Returns the finding, or `None` if no node ever reported itself as leader.
+    /// Returns the finding, or `None` if no node ever claimed to lead.
     pub(super) fn finding(&self) -> Option<Finding> {
         if self.elections == 0 {
             return None;
         }
 
-        let overlaps = self.overlaps.iter().flat_map(|(_, periods)| periods);
-        let traced = TRACE_STATISTICS.into_iter().filter_map(|key| {
-            let count = self.trace?.statistics.get(key)?.as_u64()?;
-            Some((key, count))
-        });
+        let periods = Vec::from_iter(self.superseded.iter().flat_map(|(_, it)| it.iter()));
+        let audited = AUDIT_COUNTS.map(|name| Some((name, self.audit.count(name)?)));
         let facts = ClusterActivity {
             elections: self.elections,
-            two_leaders: overlaps.clone().count() as u64,
-            two_leaders_ms: overlaps.map(length_ns).sum::<u64>() / 1_000_000,
+            two_leaders: periods.len() as u64,
+            two_leaders_ms: millis(periods.iter().map(|period| period.length()).sum()),
             reads_at_old_leader: self.reads_at_old_leader,
-            traced: traced.collect(),
+            traced: audited.into_iter().flatten().collect(),
         };
 
         let mut finding = Check::Activity.finding(Validity::Valid, &facts);
@@ -126,85 +105,53 @@ impl<'a> Activity<'a> {
     }
 }
 
-fn length_ns(time: &Range<Time>) -> u64 {
-    time.end.0.saturating_sub(time.start.0)
-}
-
-/// Returns all leaderships, sorted by start time. Those that were never seen to end last until
-/// `end`.
-pub(super) fn leaderships(evidence: &Evidence, end: Time) -> Vec<Leadership<'_>> {
-    let topology = evidence.plan.cluster.topology();
-    let has_shards = |seen: &Observation| {
-        seen.node
-            .parse()
-            .is_ok_and(|node| topology.has_shards(node))
-    };
-    // A node with shards leads each one separately, which `evidence.shards` records.
-    let of_whole_nodes = evidence.cluster.iter().filter(|seen| !has_shards(seen));
-
-    // A status lasts until the next one of the same node and shard, so iterate backward.
-    let mut next_observed_at = BTreeMap::new();
-    let mut all = Vec::new();
-    for observation in of_whole_nodes.chain(&evidence.shards).rev() {
-        let subject = (&observation.node, &observation.group);
-        let until = next_observed_at.get(&subject).copied().unwrap_or(end);
-        next_observed_at.insert(subject, observation.time);
-
-        if observation.role == "leader" {
-            all.push(Leadership {
-                node: &observation.node,
-                shard: observation.group.as_deref(),
-                term: observation.term.unwrap_or_default(),
-                during: observation.time..until,
-            });
+/// Counts the elections that led to `leaderships`, which are in order of their start.
+fn elections(leaderships: &[&Leadership]) -> u64 {
+    let mut count = 0;
+    let mut counted_terms = BTreeSet::new();
+    let mut previous = None;
+    for leadership in leaderships {
+        let current = (leadership.node, leadership.term);
+        let is_new = match leadership.term {
+            // A leader that has missed some polls returns in the same term, without an election.
+            Some(_) => counted_terms.insert(current),
+            // Without terms, only a change of the leader shows an election.
+            None => previous != Some(current),
+        };
+        if is_new {
+            count += 1;
         }
+        previous = Some(current);
     }
-
-    all.sort_by_key(|leadership| leadership.during.start);
-    all
+    count
 }
 
-/// Counts distinct pairs of term and leader, so a leader that was briefly unresponsive counts once.
-/// If the target has no terms, every change of leader counts.
-fn elections(all: &[Leadership<'_>]) -> u64 {
-    let mut leaders: Vec<_> = all
-        .iter()
-        .map(|leadership| (leadership.term, leadership.node))
-        .collect();
-    leaders.dedup();
-
-    let (without_term, with_term): (Vec<_>, Vec<_>) =
-        leaders.into_iter().partition(|(term, _)| *term == 0);
-    (without_term.len() + BTreeSet::from_iter(with_term).len()) as u64
-}
-
-/// Returns the periods in which each node was the older of two leaders. The older leader has the
-/// lower term or, if the terms are equal, started first.
-fn overlaps<'a>(all: &[Leadership<'a>]) -> BTreeMap<&'a str, Vec<Range<Time>>> {
-    let mut by_node: BTreeMap<_, Vec<Range<Time>>> = BTreeMap::new();
-    // Sweep through `all` in order of start. `leading` holds those that have not ended yet.
-    let mut leading: Vec<&Leadership<'a>> = Vec::new();
-    for later in all {
-        let start = later.during.start;
-        leading.retain(|earlier| earlier.during.end > start);
-        for &earlier in &leading {
-            let older = if later.term < earlier.term {
-                later
-            } else {
-                earlier
-            };
-            let end = earlier.during.end.min(later.during.end);
-            let overlaps = by_node.entry(older.node).or_default();
-            match overlaps.last_mut() {
-                Some(last) if last.end >= start => last.end = last.end.max(end),
-                _ => overlaps.push(start..end),
+/// Returns the periods in which each node was the older of two leaders. `leaderships` are in order
+/// of their start, and those without an end count until `end`.
+fn superseded(leaderships: &[&Leadership], end: Time) -> Vec<(Node, IntervalSet)> {
+    let mut by_node: BTreeMap<Node, Vec<Interval>> = BTreeMap::new();
+    for (index, first) in leaderships.iter().enumerate() {
+        let first_during = first.during.or_until(end);
+        for second in &leaderships[index + 1..] {
+            if second.during.start >= first_during.last() {
+                break; // This and all later leaders began after the first had ended.
             }
+            // A paused leader can be seen again after its successor, so the term decides.
+            let older = if second.term < first.term {
+                second
+            } else {
+                first
+            };
+            let both = first_during.intersection(second.during.or_until(end));
+            by_node.entry(older.node).or_default().extend(both);
         }
-        leading.push(later);
     }
 
-    for overlaps in by_node.values_mut() {
-        overlaps.retain(|overlap| length_ns(overlap) >= OVERLAP_MIN_NS);
+    let mut superseded = Vec::new();
+    for (node, periods) in by_node {
+        let merged = IntervalSet::from_iter(periods);
+        let long = merged.iter().filter(|it| it.length() >= OVERLAP_MIN);
+        superseded.push((node, long.collect()));
     }
-    by_node
+    superseded
 }

@@ -1,8 +1,8 @@
 //! Measures the share of a run that `--time`, `--limit` or a failure cut short, and requires a
 //! minimum of it.
 //!
-//! The other checks require nothing of the episodes and faults for which there was no time.
-//! Without a minimum, one round would be enough for a pass.
+//! Example: `--limit 20s` ends a run after its first round. The other checks require nothing of the
+//! episodes for which there was no time, so without a minimum that run would pass.
 //!
 //! An *episode* is a part of a run that repeats one fault situation, its *theme*, in *rounds*. A
 //! round counts if its main faults were confirmed and clients got answers around them.
@@ -10,14 +10,12 @@
 use super::rounds;
 use super::rule::Series;
 use super::service::ServiceCoverage;
-use crate::evidence::Evidence;
 use crate::finding::check::Check;
 use crate::finding::facts::{CutShort, Cutoff, Share, ShareUnit, Tested};
 use crate::plan::Pacing;
+use crate::timeline::Run;
 use ordeal_checker::finding::{Finding, Validity};
-use ordeal_nemesis::internal::{EpisodeRecord, Halt};
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 /// The default of `--min-rounds`.
 const MIN_ROUNDS: u32 = 4;
@@ -26,9 +24,8 @@ const MIN_OPERATIONS: u32 = 100;
 
 /// Returns the finding, or `None` if nothing cut the run short.
 pub(super) fn finding(service: &ServiceCoverage<'_>) -> Option<Finding> {
-    let evidence = service.evidence;
-    let plan = &evidence.plan;
-    let by = cutoff(evidence)?;
+    let plan = service.run.plan;
+    let by = cutoff(service.run)?;
 
     let min_rounds = plan.checks.min_rounds.unwrap_or(MIN_ROUNDS).into();
     let (share, rounds) = if plan.faults.pacing() == Pacing::Rounds {
@@ -56,16 +53,16 @@ pub(super) fn finding(service: &ServiceCoverage<'_>) -> Option<Finding> {
 }
 
 /// Returns the reason for which the run did not inject all of its faults, if it has one.
-pub(super) fn cutoff(evidence: &Evidence) -> Option<Cutoff> {
-    let plan = &evidence.plan;
-    let record = &evidence.record;
-    if record.interrupted.is_some() {
+pub(super) fn cutoff(run: Run<'_>) -> Option<Cutoff> {
+    let Run { plan, timeline } = run;
+    if timeline.is_interrupted() {
         return None;
     }
 
-    // `record.limit` is also set if the limit shortened only the phases after the faults, so check
-    // that the main phase itself ended early.
-    let is_by_limit = record.limit.is_some() && main_length(evidence) < plan.phases.time.0;
+    // A limit may have shortened only the phases after the faults, so check that the main phase
+    // itself ended early.
+    let has_ended_early = timeline.main_phase().length() < plan.phases.time.0;
+    let is_by_limit = timeline.ending.limit.is_some() && has_ended_early;
     match plan.faults.pacing() {
         // A schedule is generated to fit `--time`, so only the limit can cut it short.
         Pacing::Clock => return is_by_limit.then_some(Cutoff::Limit),
@@ -74,16 +71,17 @@ pub(super) fn cutoff(evidence: &Evidence) -> Option<Cutoff> {
         Pacing::Rounds => {}
     }
 
-    if has_finished_its_episodes(evidence) {
+    if has_finished_its_episodes(run) {
         return None;
     }
-    if record.episodes.iter().any(has_failed) {
+    let mut played = timeline.episodes.iter();
+    if played.any(|episode| episode.halt.is_some() && !episode.was_stopped()) {
         return Some(Cutoff::Failure);
     }
 
     // If the plan's time is only an upper limit, the run may skip an episode before that time is
     // up, to save time for the required episodes.
-    let is_by_time = record.is_time_up || !plan.faults.fills_time();
+    let is_by_time = timeline.ending.is_time_up || !plan.faults.fills_time();
     if is_by_limit {
         Some(Cutoff::Limit)
     } else {
@@ -91,15 +89,10 @@ pub(super) fn cutoff(evidence: &Evidence) -> Option<Cutoff> {
     }
 }
 
-fn main_length(evidence: &Evidence) -> Duration {
-    let phases = &evidence.record.phases;
-    Duration::from_nanos(phases.stopped.0.saturating_sub(phases.main.0))
-}
-
 /// Returns the indexes of the episodes that a complete run executes. Those that only repeat a theme
 /// to fill a set time are not among them.
-fn principal_episodes(evidence: &Evidence) -> Vec<usize> {
-    let faults = &evidence.plan.faults;
+fn principal_episodes(run: Run<'_>) -> Vec<usize> {
+    let faults = &run.plan.faults;
     let episodes = faults.episodes();
     let mut themes = BTreeSet::new();
     let mut principal = Vec::new();
@@ -112,20 +105,14 @@ fn principal_episodes(evidence: &Evidence) -> Vec<usize> {
     principal
 }
 
-/// Returns true if a failure in `episode` ended the run.
-fn has_failed(episode: &EpisodeRecord) -> bool {
-    let halt = episode.halt;
-    halt.is_some_and(|halt| !matches!(halt, Halt::Stopped | Halt::Silent))
-}
-
 /// Returns true if no principal episode was skipped or stopped.
-fn has_finished_its_episodes(evidence: &Evidence) -> bool {
-    let played = &evidence.record.episodes;
+fn has_finished_its_episodes(run: Run<'_>) -> bool {
+    let played = &run.timeline.episodes;
     let is_finished = |index: usize| {
-        let mut runs = played.iter().filter(|run| run.number == index + 1);
-        runs.any(|run| run.halt.is_none())
+        let mut executions = played.iter().filter(|it| it.number == index + 1);
+        executions.any(|it| it.halt.is_none())
     };
-    principal_episodes(evidence).into_iter().all(is_finished)
+    principal_episodes(run).into_iter().all(is_finished)
 }
 
 fn counted_rounds<T>(series: &Series<'_, T>) -> u64 {
@@ -136,7 +123,7 @@ fn counted_rounds<T>(series: &Series<'_, T>) -> u64 {
 /// The share is in episodes if some were not tested at all, and otherwise in rounds.
 fn measure_episodes(service: &ServiceCoverage<'_>, minimum: u64) -> (Share, Tested) {
     let counts = Vec::from_iter(rounds::episodes(service).iter().map(counted_rounds));
-    let principal = principal_episodes(service.evidence);
+    let principal = principal_episodes(service.run);
     let tested = principal.iter().filter(|index| counts[**index] > 0).count();
 
     let share = if tested < principal.len() {
@@ -146,7 +133,7 @@ fn measure_episodes(service: &ServiceCoverage<'_>, minimum: u64) -> (Share, Test
             unit: ShareUnit::Episodes,
         }
     } else {
-        let episodes = service.evidence.plan.faults.episodes();
+        let episodes = service.run.plan.faults.episodes();
         let planned = principal.iter().map(|index| episodes[*index].rounds.len());
         Share {
             tested: principal.iter().map(|index| counts[*index]).sum(),
@@ -161,9 +148,9 @@ fn measure_episodes(service: &ServiceCoverage<'_>, minimum: u64) -> (Share, Test
 /// Like [`measure_episodes`], for a schedule, whose share is in seconds. Each fault is a round, and
 /// a schedule with fewer faults than `minimum` needs only those that it has.
 fn measure_schedule(service: &ServiceCoverage<'_>, minimum: u64) -> (Share, Tested) {
-    let plan = &service.evidence.plan;
+    let plan = service.run.plan;
     let share = Share {
-        tested: main_length(service.evidence).as_secs(),
+        tested: service.run.timeline.main_phase().length().as_secs(),
         planned: plan.phases.time.0.as_secs(),
         unit: ShareUnit::Seconds,
     };

@@ -1,160 +1,130 @@
-//! Finds the periods in which faults were active but left clients with a reachable majority, or
-//! whatever else the topology needs.
+//! Finds the periods in which clients must get answers, so that the faults count as tested.
+//!
+//! Example, with three nodes: answers are required at first and at last, but not in between.
 //!
 //! ```text
 //!   kill n1      ├──────────────┤
-//!   isolate n2          ├───────────────┤        of three nodes
+//!   isolate n2          ├───────────────┤
 //!   a majority   ├──────┤ none  ├───────┤
 //! ```
+//!
+//! "A majority" stands for whatever the topology needs in order to serve.
 
-use crate::evidence::Evidence;
-use crate::plan::Pacing;
-use ordeal_nemesis::internal::Step;
-use ordeal_nemesis::internal::{Confirmation, FaultEffect, FaultKind, FaultReport, Topology};
+use crate::plan::{Pacing, Plan};
+use crate::timeline::{Fault, Interval, IntervalSet, Run};
+use ordeal_checker::history::Time;
+use ordeal_nemesis::internal::{Step, Topology};
 use ordeal_nemesis::scenario::Condition;
-use ordeal_nemesis::{Edge, Node};
 use std::collections::BTreeSet;
-
-/// A start and an end time, in nanoseconds on the run's clock.
-pub(super) type IntervalNs = (u64, u64);
+use std::time::Duration;
 
 /// The shortest period of a schedule in which a cluster can have replaced its leader.
-const WINDOW_MIN_NS: u64 = 1_000_000_000;
+const PERIOD_MIN: Duration = Duration::from_secs(1);
 
-/// Returns the periods in which clients must get answers for the faults to count toward coverage.
-///
-/// Episodes record one period for each of their rounds. In a schedule, the periods are those in
-/// which the faults left the cluster available. If there are none, the only period starts at the
-/// first heal, and the second result is the time of that heal.
-pub(super) fn periods(evidence: &Evidence) -> (Vec<IntervalNs>, Option<u64>) {
-    let plan = &evidence.plan;
-    let record = &evidence.record;
-    if plan.faults.pacing() == Pacing::Rounds {
-        let rounds = record.episodes.iter().flat_map(|episode| &episode.rounds);
-        let rounds = rounds.filter(|round| !round.faults.is_empty());
-        return (
-            rounds.map(|round| (round.start_ns, round.end_ns)).collect(),
-            None,
-        );
+/// The time in which a run needs answers.
+pub(super) enum AnswersRequired {
+    /// In these periods with faults, which are in order of time. A run without faults has none.
+    During(Vec<Interval>),
+    /// After the first heal, at this time, because the faults never let the cluster serve.
+    After(Time),
+}
+
+impl AnswersRequired {
+    pub(super) fn of(Run { plan, timeline }: Run<'_>) -> Self {
+        // Each round of an episode waits for answers itself, whatever its faults are.
+        if plan.faults.pacing() == Pacing::Rounds {
+            let with_faults = timeline.rounds().filter(|round| !round.faults.is_empty());
+            return Self::During(with_faults.map(|round| round.during).collect());
+        }
+
+        let mut periods = Vec::new();
+        if !expects_outage(plan) {
+            for period in with_majority(&timeline.faults, &plan.cluster.topology()).iter() {
+                // A heal can outlast the workers, and no request is sent after they have stopped.
+                let end = period.last().min(timeline.phases.stopped);
+                let with_clients = Interval::new(period.start, end);
+                if with_clients.length() >= PERIOD_MIN {
+                    periods.push(with_clients);
+                }
+            }
+        }
+
+        let first_heal = timeline.disruptions().map(|(_, held)| held.last()).min();
+        match first_heal {
+            // For example, every fault killed all nodes. Then their return is what was tested.
+            Some(time) if periods.is_empty() => Self::After(time),
+            _ => Self::During(periods),
+        }
     }
 
-    // A scenario that expects no node to serve tests a system for which a majority is not enough.
-    // Such a system needs no answers during its faults.
-    let mut steps = plan.faults.steps().iter();
-    let expects_outage = steps.any(|step| match step {
+    pub(super) fn periods(&self) -> Vec<Interval> {
+        match self {
+            Self::During(periods) => periods.clone(),
+            Self::After(heal) => vec![Interval::since(*heal)],
+        }
+    }
+}
+
+/// Returns true for a scenario that expects no node to serve. It tests a system for which a
+/// majority is not enough, and which therefore need not answer during its faults.
+fn expects_outage(plan: &Plan) -> bool {
+    plan.faults.steps().iter().any(|step| match step {
         Step::Expect { that, .. } => matches!(that, Condition::NoOk(nodes) if nodes.is_all()),
         _ => false,
-    });
-
-    let windows = windows(&record.faults, &plan.cluster.topology()).into_iter();
-    let stopped = record.phases.stopped.0;
-    let mut periods = Vec::from_iter(windows.map(|(from, to)| (from, to.min(stopped))));
-    periods.retain(|(from, to)| to.saturating_sub(*from) >= WINDOW_MIN_NS && !expects_outage);
-
-    let first_heal = confirmed(&record.faults).map(|(_, (_, to))| to).min();
-    match first_heal {
-        Some(healed) if periods.is_empty() => (vec![(healed, u64::MAX)], Some(healed)),
-        _ => (periods, None),
-    }
+    })
 }
 
-/// Returns, in order, the periods in which a confirmed fault was active and all active faults
-/// together left a majority. Nodes that an unconfirmed fault may have stopped count as down.
-fn windows(records: &[FaultReport], cluster: &Topology) -> Vec<IntervalNs> {
-    let started = disruptive(records);
-    let started = started.filter_map(|record| Some((record, record.window_ns?)));
-    let started: Vec<(&FaultReport, IntervalNs)> = started.collect();
-    let boundaries: BTreeSet<u64> = started
-        .iter()
-        .flat_map(|(_, (from, to))| [*from, *to])
-        .collect();
-    let boundaries: Vec<u64> = boundaries.into_iter().collect();
+/// Returns the time in which a confirmed fault was held, and all faults together left a majority.
+fn with_majority(faults: &[Fault], topology: &Topology) -> IntervalSet {
+    // Latency that only simulates the distance between the nodes need not affect clients.
+    let disruptive = faults.iter().filter(|it| !it.spec.is_background_latency());
+    let held = Vec::from_iter(disruptive.filter_map(|fault| Some((fault, fault.held?))));
 
-    // The set of active faults is constant between two adjacent boundaries.
-    let mut windows: Vec<IntervalNs> = Vec::new();
-    for pair in boundaries.windows(2) {
-        let from = pair[0];
-        let to = pair[1];
-        let active = started
-            .iter()
-            .filter(|(_, (start, end))| *start <= from && to <= *end);
-        let active: Vec<&FaultReport> = active.map(|(record, _)| *record).collect();
-        let is_confirmed = active.iter().any(|record| record.effect.is_installed());
-        if !is_confirmed || !leaves_majority(&active, cluster) {
-            continue;
-        }
+    // Between two changes, the same faults are held throughout.
+    let changes = held.iter().flat_map(|(_, held)| [held.start, held.last()]);
+    let changes = Vec::from_iter(BTreeSet::from_iter(changes));
 
-        match windows.last_mut() {
-            Some((_, end)) if *end == from => *end = to,
-            _ => windows.push((from, to)),
+    let mut periods = Vec::new();
+    for pair in changes.windows(2) {
+        let period = Interval::new(pair[0], pair[1]);
+        let current = held.iter().filter(|(_, held)| held.covers(period));
+        let current = Vec::from_iter(current.map(|(fault, _)| *fault));
+
+        // An unconfirmed fault tests nothing, but it may still have stopped its nodes.
+        let is_tested = current.iter().any(|fault| fault.is_confirmed());
+        if is_tested && leave_majority(&current, topology) {
+            periods.push(period);
         }
     }
-    windows
+    IntervalSet::from_iter(periods)
 }
 
-/// Returns all faults except simulated network distance, which need not affect clients.
-fn disruptive(records: &[FaultReport]) -> impl Iterator<Item = &FaultReport> {
-    let records = records.iter();
-    records.filter(|record| !record.planned.fault.is_background_latency())
-}
-
-/// Returns the confirmed disruptive faults, each with the period in which it was active.
-pub(super) fn confirmed(
-    records: &[FaultReport],
-) -> impl Iterator<Item = (&FaultReport, IntervalNs)> {
-    let confirmed = disruptive(records).filter(|record| record.effect.is_installed());
-    confirmed.filter_map(|record| Some((record, record.window_ns?)))
-}
-
-/// Returns true if the cluster should serve clients despite the `active` faults.
-fn leaves_majority(active: &[&FaultReport], cluster: &Topology) -> bool {
-    let prevents_service =
-        |record: &&FaultReport| record.planned.fault.action.may_block_any_majority();
-    if active.iter().any(prevents_service) {
-        return false;
-    }
-
-    let down = active.iter().flat_map(|record| stopped_nodes(record));
-    let cut = active.iter().flat_map(|record| blocked_edges(record));
-    cluster.is_available(&down.copied().collect(), &cut.collect())
-}
-
-/// Returns the nodes whose processes are paused or may have exited while the fault is active.
-pub(super) fn stopped_nodes(record: &FaultReport) -> &[Node] {
-    let fault = &record.planned.fault;
-    // A custom fault may do anything to its nodes.
-    let is_custom = fault.class() == FaultKind::Custom;
-    if is_custom || fault.hits_processes() && fault.class() != FaultKind::SlowCpu {
-        &record.nodes
-    } else {
-        &[]
-    }
-}
-
-/// Returns the directed edges on which the fault lets no message pass.
-pub(super) fn blocked_edges(record: &FaultReport) -> impl Iterator<Item = Edge> {
-    // The confirmation of a partition lists the edges on which it dropped packets.
-    let dropped = match record.effect.proof() {
-        Some(Confirmation::Cut(dropped) | Confirmation::AskedAlone { dropped, .. }) => {
-            Some(dropped)
+/// Returns true if the cluster should serve clients while all of `faults` are held.
+fn leave_majority(faults: &[&Fault], topology: &Topology) -> bool {
+    let mut down = BTreeSet::new();
+    let mut blocked = BTreeSet::new();
+    for fault in faults {
+        // For example, a fault that kills each new leader leaves a majority that cannot serve.
+        if fault.spec.action.may_block_any_majority() {
+            return false;
         }
-        _ => None,
-    };
-    let packets = dropped
-        .into_iter()
-        .flat_map(|dropped| dropped.packets.keys());
-    // That of a gate lists the edges on which it held messages back.
-    let gated = match &record.effect {
-        FaultEffect::Installed(Confirmation::Gated { edges, .. }) => edges.as_slice(),
-        _ => &[],
-    };
-    packets.chain(gated).copied()
+        down.extend(&fault.stopped);
+        blocked.extend(&fault.blocked);
+    }
+    topology.is_available(&down, &blocked)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::tests::record;
+    use ordeal_nemesis::Node;
+    use ordeal_nemesis::internal::{FaultEffect, FaultReport};
+
+    fn windows(reports: &[FaultReport], topology: &Topology) -> Vec<(u64, u64)> {
+        let periods = with_majority(&Fault::all(reports), topology);
+        Vec::from_iter(periods.iter().map(|it| (it.start.0, it.last().0)))
+    }
 
     #[test]
     fn overlapping_faults_are_evaluated_together() {

@@ -1,10 +1,13 @@
 //! The `operations` check: clients must have been answered often enough, also during faults.
 //!
+//! Example: the leader of three nodes is down for 10 s, and no write succeeds in that time. The
+//! history has no violation, but it does not show how the system behaves after a failover.
+//!
 //! Answers are needed in the main phase as a whole, and in its *periods*: the times in which faults
 //! were active but left the cluster able to serve. If the faults never did, the only period follows
 //! the first heal. A *shortfall* is a kind of operation that needed an answer and got none.
 
-use super::majority::{IntervalNs, confirmed};
+use super::majority::AnswersRequired;
 use super::rounds;
 use super::rule::{Round, Series, lacking};
 use super::service::ServiceCoverage;
@@ -12,13 +15,14 @@ use super::tally::{SAMPLE, Tally};
 use crate::finding::check::Check;
 use crate::finding::facts::{Period, Service, ServiceOutcome, Shortfall};
 use crate::plan::Pacing;
+use crate::timeline::{Fault, Interval};
 use ordeal_checker::finding::{Finding, Validity};
 use ordeal_workloads::Kind;
 use serde_json::json;
 
 /// Returns the `operations` finding.
 pub(super) fn finding(service: &ServiceCoverage<'_>) -> Finding {
-    let phases = &service.evidence.record.phases;
+    let phases = &service.run.timeline.phases;
     // The operations of all periods together.
     let around = service.around();
     let counts = |tally: &Tally| [Kind::Read, Kind::Write].map(|kind| tally.of(kind));
@@ -33,7 +37,7 @@ pub(super) fn finding(service: &ServiceCoverage<'_>) -> Finding {
     let outcome = match first_shortfalls(service) {
         _ if service.ok < required => ServiceOutcome::TooFewSuccesses {
             required,
-            duration_s: phases.healed.0.saturating_sub(phases.main.0) / 1_000_000_000,
+            duration_s: Interval::new(phases.main, phases.healed).length().as_secs(),
         },
         Some((shortfalls, period)) => ServiceOutcome::Starved { shortfalls, period },
         None => ServiceOutcome::Sufficient,
@@ -43,13 +47,13 @@ pub(super) fn finding(service: &ServiceCoverage<'_>) -> Finding {
         _ => Validity::Unknown,
     };
 
-    let has_windows = !service.periods.0.is_empty() && service.outage_end.is_none();
+    let is_after_outage = matches!(service.required, AnswersRequired::After(_));
+    let has_windows = !service.periods.0.is_empty() && !is_after_outage;
     let facts = Service {
         ok: service.ok,
         ok_during_faults: has_windows.then_some(service.ok_during_faults),
-        ok_after_outage: service
-            .outage_end
-            .map(|_| counts(&around).iter().map(|count| count.ok).sum()),
+        ok_after_outage: is_after_outage
+            .then(|| counts(&around).iter().map(|count| count.ok).sum()),
         outcome,
     };
 
@@ -86,30 +90,35 @@ fn first_shortfalls(service: &ServiceCoverage<'_>) -> Option<(Vec<Shortfall>, Pe
     ];
 
     // The `episodes` check covers the rounds of episodes, which leaves only the main phase.
-    let records_rounds = service.evidence.plan.faults.pacing() == Pacing::Rounds;
+    let records_rounds = service.run.plan.faults.pacing() == Pacing::Rounds;
     let mut candidates = candidates
         .into_iter()
         .filter(|(periods, _)| !records_rounds || periods.is_empty());
     let (periods, shortfalls) = candidates.find(|(_, shortfalls)| !shortfalls.is_empty())?;
 
-    // Name the faults under which, or after which, the answers were missing.
-    let faults = |is_relevant: &dyn Fn(IntervalNs) -> bool| {
-        let relevant =
-            confirmed(&service.evidence.record.faults).filter(|(_, window)| is_relevant(*window));
-        relevant.map(|(record, _)| record.into()).collect()
-    };
-    let overlaps_period =
-        |(from, to): IntervalNs| periods.iter().any(|&(start, end)| from < end && start < to);
-    let period = match service.outage_end {
-        _ if periods.is_empty() => Period::MainPhase,
-        Some(healed) => Period::AfterOutage {
-            faults: faults(&|(_, to)| to == healed),
-        },
-        None => Period::DuringFaults {
-            faults: faults(&overlaps_period),
-        },
-    };
-    Some((shortfalls, period))
+    Some((shortfalls, describe(&periods, service)))
+}
+
+/// Names the faults under which, or after which, the answers of `periods` were missing.
+fn describe(periods: &[Interval], service: &ServiceCoverage<'_>) -> Period {
+    if periods.is_empty() {
+        return Period::MainPhase;
+    }
+
+    let mut faults = Vec::from_iter(service.run.timeline.disruptions());
+    let references = |faults: Vec<(&Fault, _)>| faults.iter().map(|it| it.0.reference()).collect();
+    match service.required {
+        AnswersRequired::After(heal) => {
+            faults.retain(|(_, held)| held.last() == heal);
+            let faults = references(faults);
+            Period::AfterOutage { faults }
+        }
+        AnswersRequired::During(_) => {
+            faults.retain(|(_, held)| periods.iter().any(|it| it.intersection(*held).is_some()));
+            let faults = references(faults);
+            Period::DuringFaults { faults }
+        }
+    }
 }
 
 /// Returns the subject and the shortfalls of the first series of rounds that misses its coverage

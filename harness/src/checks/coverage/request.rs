@@ -1,7 +1,9 @@
 //! The properties of an operation that the coverage checks use.
 
 use crate::custom::OperationKinds;
-use ordeal_checker::history::EventKind;
+use crate::timeline::Interval;
+use crate::timeline::operation::{self, Phase, phase};
+use ordeal_checker::history::{EventKind, Time};
 use ordeal_workloads::Kind;
 use ordeal_workloads::internal::is_declined;
 use ordeal_workloads::pairing::Operation;
@@ -10,10 +12,7 @@ use ordeal_workloads::pairing::Operation;
 #[derive(Clone, Copy, Debug)]
 pub(super) struct TimedRequest {
     pub(super) kind: Kind,
-    /// The time of the invocation, in nanoseconds on the run's clock.
-    pub(super) from: u64,
-    /// The time of the completion, in nanoseconds on the run's clock.
-    pub(super) to: u64,
+    pub(super) during: Interval,
     pub(super) is_ok: bool,
     /// Whether a working node rejected the request because of the object's state, such as a held
     /// lock.
@@ -24,7 +23,7 @@ pub(super) struct TimedRequest {
 
 impl TimedRequest {
     /// Summarizes `operation`. If it never completed, it is taken to last until `end`.
-    pub(super) fn of(operation: &Operation, end: u64, kinds: &OperationKinds) -> Self {
+    pub(super) fn of(operation: &Operation, end: Time, kinds: &OperationKinds) -> Self {
         let invocation = &operation.invocation;
         let completion = &operation.completion;
         let (f, value) = (&invocation.f, &invocation.value);
@@ -33,15 +32,12 @@ impl TimedRequest {
                 Some(success) => kinds.kind_of_success(f, value, &success.value),
                 None => kinds.kind(f, value),
             },
-            from: invocation.time.0,
-            to: completion
-                .as_ref()
-                .map_or(end, |completion| completion.time.0),
+            during: operation::during(operation).or_until(end),
             is_ok: completion
                 .as_ref()
                 .is_some_and(|completion| completion.kind == EventKind::Ok),
             is_declined: completion.as_ref().is_some_and(is_declined),
-            is_main: invocation.phase.is_none(),
+            is_main: phase(invocation) == Phase::Main,
         }
     }
 }

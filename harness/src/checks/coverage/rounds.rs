@@ -1,5 +1,8 @@
 //! Divides a run into *rounds*, which are single attempts at a fault situation.
 //!
+//! Example: an episode kills the leader in eight rounds. It has tested that situation if, in at
+//! least one of them, the kill was confirmed and a write succeeded.
+//!
 //! A round *counts* if its main faults were confirmed and clients got answers around them. A
 //! *series* holds the rounds with one subject, and a required series needs a round that counts.
 //!
@@ -7,18 +10,15 @@
 //! scenario has none, so each of its faults is taken as a round, and so is each long period in
 //! which its faults left the cluster able to serve.
 
-use super::majority::{IntervalNs, confirmed};
 use super::rule::{Round, Series, is_certain, lacking};
 use super::service::ServiceCoverage;
 use super::tally::{SAMPLE, Tally};
-use super::timing::is_unstarted;
-use crate::evidence::Evidence;
 use crate::finding::check::Check;
 use crate::finding::facts::{EpisodeCount, EpisodeCoverage, SteeredElections};
 use crate::plan::Pacing;
-use crate::time::clock::nanos;
+use crate::timeline::{Fault, Interval, PlayedEpisode, PlayedRound, Run, later};
 use ordeal_checker::finding::{Finding, Validity};
-use ordeal_nemesis::internal::{EpisodeRecord, FaultKind, FaultReport, Halt, Traffic};
+use ordeal_nemesis::internal::{FaultKind, Halt, Traffic};
 use ordeal_workloads::Kind;
 use std::collections::BTreeSet;
 
@@ -28,7 +28,7 @@ use std::collections::BTreeSet;
 /// round needs an answer to that kind.
 fn round_of<'a>(
     service: &ServiceCoverage<'a>,
-    faults: impl Iterator<Item = &'a FaultReport>,
+    faults: impl Iterator<Item = &'a Fault>,
     tally: &Tally,
     is_relevant: impl Fn(Kind, u64) -> bool,
 ) -> Round<'a> {
@@ -45,50 +45,56 @@ fn round_of<'a>(
 /// An episode is not required if a time limit cut it off, if an optional repetition of its
 /// theme counts instead, or if an outage ended it.
 pub(super) fn episodes<'a>(service: &ServiceCoverage<'a>) -> Vec<Series<'a, &'a str>> {
-    let planned = &service.evidence.plan.faults;
-    let record = &service.evidence.record;
-    // These two halts mean that the run ended during the episode, and not that the episode failed.
-    let is_stop = |halt| matches!(halt, Some(Halt::Stopped | Halt::Silent));
-    let is_time_up = (planned.fills_time() || record.limit.is_some())
-        && record.interrupted.is_none()
-        && record
-            .episodes
-            .last()
-            .is_some_and(|last| is_stop(last.halt));
+    let Run { plan, timeline } = service.run;
+    let has_time_limit = plan.faults.fills_time() || timeline.ending.limit.is_some();
+    let is_time_up = has_time_limit
+        && !timeline.is_interrupted()
+        && (timeline.episodes.last()).is_some_and(PlayedEpisode::was_stopped);
 
-    let all = (1..).zip(planned.episodes()).map(|(number, episode)| {
-        // The records of the episode, one for each time that it was played.
-        let mut runs = record.episodes.iter().filter(|run| run.number == number);
-        let round_pairs = runs
-            .clone()
-            .flat_map(|run| run.rounds.iter().zip(&episode.rounds));
+    let mut all = Vec::new();
+    for (number, episode) in (1..).zip(plan.faults.episodes()) {
+        // A run with `--time` may have played the episode several times.
+        let executions = Vec::from_iter(timeline.episodes.iter().filter(|it| it.number == number));
+        let is_cut_off = is_time_up && executions.iter().all(|it| it.was_stopped());
 
-        // A round needs an answered write. It needs an answered read if the workload sends nothing
-        // else, or if the theme is about reads.
-        let needs_every_kind = service.kinds.len() == 1 || episode.traffic == Traffic::Reads;
-        let rounds = round_pairs.map(|(executed, round)| {
-            // An incomplete round gets no faults, so it cannot count.
-            let is_complete =
-                executed.faults.len() >= round.fault_count() && !executed.is_incomplete;
-            let is_own =
-                |fault: &&FaultReport| is_complete && executed.faults.contains(&fault.planned.id);
-            let faults = record.faults.iter().filter(is_own);
-            let tally = service.periods.starting_at(executed.start_ns);
-            round_of(service, faults, &tally, |kind, _| {
-                kind == Kind::Write || needs_every_kind
-            })
-        });
-        Series {
-            subject: episode.theme.as_str(),
-            rounds: rounds.collect(),
-            is_required: episode.required && (!is_time_up || runs.any(|run| !is_stop(run.halt))),
+        let mut rounds = Vec::new();
+        for execution in executions {
+            for (played, planned) in execution.rounds.iter().zip(&episode.rounds) {
+                let fault_count = planned.fault_count();
+                rounds.push(played_round(service, played, fault_count, episode.traffic));
+            }
         }
-    });
+        all.push(Series {
+            subject: episode.theme.as_str(),
+            rounds,
+            is_required: episode.required && !is_cut_off,
+        });
+    }
 
-    let mut all = Vec::from_iter(all);
     accept_repetitions(&mut all);
-    accept_outages(&mut all, &record.episodes);
+    accept_outages(&mut all, &timeline.episodes);
     all
+}
+
+/// Returns the round for one that was `played`, and whose plan has `fault_count` faults.
+fn played_round<'a>(
+    service: &ServiceCoverage<'a>,
+    played: &PlayedRound,
+    fault_count: usize,
+    traffic: Traffic,
+) -> Round<'a> {
+    // An incomplete round gets no faults, so it cannot count.
+    let is_complete = played.faults.len() >= fault_count && !played.is_incomplete;
+    let faults = service.run.timeline.faults.iter();
+    let faults = faults.filter(|fault| is_complete && played.faults.contains(&fault.id));
+
+    // A round needs an answered write. It needs an answered read if the workload sends nothing
+    // else, or if the theme is about reads.
+    let needs_every_kind = service.kinds.len() == 1 || traffic == Traffic::Reads;
+    let tally = service.periods.starting_at(played.during.start);
+    round_of(service, faults, &tally, |kind, _| {
+        kind == Kind::Write || needs_every_kind
+    })
 }
 
 /// Returns a series for each class of faults, in which each fault is a round.
@@ -97,22 +103,18 @@ pub(super) fn episodes<'a>(service: &ServiceCoverage<'a>) -> Vec<Series<'a, &'a 
 /// same operations. A kind that was rarely sent may lack an answer by chance, so it needs one only
 /// if nothing at all was answered.
 pub(super) fn classes<'a>(service: &ServiceCoverage<'a>) -> Vec<Series<'a, FaultKind>> {
-    let faults = &service.evidence.record.faults;
+    let faults = &service.run.timeline.faults;
     let around = service.around();
-    let classes = BTreeSet::from_iter(faults.iter().map(|fault| fault.planned.fault.class()));
+    let classes = BTreeSet::from_iter(faults.iter().map(Fault::class));
     let is_silent = around.unanswered(&service.kinds).len() == service.kinds.len();
     let is_relevant = |_, sent| is_silent || sent >= SAMPLE;
 
     let all = classes.into_iter().map(|class| {
-        let own = faults
-            .iter()
-            .filter(|fault| fault.planned.fault.class() == class);
+        let own = faults.iter().filter(|fault| fault.class() == class);
         let round = |fault| round_of(service, [fault].into_iter(), &around, is_relevant);
         Series {
             subject: class,
-            is_required: own
-                .clone()
-                .all(|fault| is_required(service.evidence, fault)),
+            is_required: own.clone().all(|fault| is_required(service.run, fault)),
             rounds: own.map(round).collect(),
         }
     });
@@ -122,37 +124,33 @@ pub(super) fn classes<'a>(service: &ServiceCoverage<'a>) -> Vec<Series<'a, Fault
 /// Returns a series for each period in which faults were held for at least an election timeout, and
 /// left the cluster able to serve. That was enough time to fail over, so clients need answers in
 /// each one. Episodes have no such series, because they wait for answers themselves.
-pub(super) fn held<'a>(service: &ServiceCoverage<'a>) -> Vec<Series<'a, IntervalNs>> {
-    let plan = &service.evidence.plan;
-    let record = &service.evidence.record;
+pub(super) fn held<'a>(service: &ServiceCoverage<'a>) -> Vec<Series<'a, Interval>> {
+    let Run { plan, timeline } = service.run;
     if plan.faults.pacing() == Pacing::Rounds {
         return Vec::new();
     }
-    let is_long = |(from, to): IntervalNs| to - from >= nanos(plan.cluster.election_timeout());
-    let long = service.periods.0.iter();
-    let long = long.filter(|(period, _)| is_long(*period));
 
-    let all = long.map(|(period, tally)| {
-        let mut faults = confirmed(&record.faults);
-        let fault = faults.find(|(_, (from, to))| (*from..=*to).contains(&period.0));
-        let round = round_of(
-            service,
-            fault.map(|(report, _)| report).into_iter(),
-            tally,
-            |_, sent| sent >= SAMPLE,
-        );
-        Series {
+    let mut all = Vec::new();
+    for (period, tally) in &service.periods.0 {
+        if period.length() < plan.cluster.election_timeout() {
+            continue;
+        }
+        let mut disruptions = timeline.disruptions();
+        let first = disruptions.find(|(_, held)| held.contains(period.start));
+        let faults = first.map(|(fault, _)| fault).into_iter();
+        all.push(Series {
             subject: *period,
             is_required: true,
-            rounds: vec![round],
-        }
-    });
-    all.collect()
+            rounds: vec![round_of(service, faults, tally, |_, sent| sent >= SAMPLE)],
+        });
+    }
+    all
 }
 
 /// Returns the `episodes` finding.
 pub(super) fn finding(service: &ServiceCoverage<'_>) -> Finding {
-    let planned = &service.evidence.plan.faults;
+    let Run { plan, timeline } = service.run;
+    let planned = &plan.faults;
     let all = episodes(service);
     let counts = all.iter().map(|series| EpisodeCount {
         theme: series.subject.to_owned(),
@@ -161,17 +159,13 @@ pub(super) fn finding(service: &ServiceCoverage<'_>) -> Finding {
         counted: series.rounds.iter().filter(|round| round.counts()).count(),
     });
 
-    let halt = service
-        .evidence
-        .record
-        .episodes
-        .last()
-        .and_then(|last| last.halt);
+    let halt = timeline.last_halt();
+    let elections = timeline.rounds().flat_map(|round| round.elections.clone());
     let facts = EpisodeCoverage {
         episodes: counts.collect(),
         ended_in_outage: halt == Some(Halt::Silent) && planned.availability().is_some(),
         omitted_themes: planned.omitted_themes(),
-        steered_elections: SteeredElections::of(&service.evidence.record.episodes),
+        steered_elections: SteeredElections::of(&Vec::from_iter(elections)),
     };
 
     let validity = match lacking(&all, Round::counts).next() {
@@ -197,10 +191,10 @@ fn accept_repetitions(episodes: &mut [Series<'_, &str>]) {
 
 /// Makes the `episodes` optional that an outage ended, because they held their faults for as long
 /// as any run would. If that applies to half of the required episodes or more, none is changed.
-fn accept_outages(episodes: &mut [Series<'_, &str>], records: &[EpisodeRecord]) {
+fn accept_outages(episodes: &mut [Series<'_, &str>], played: &[PlayedEpisode]) {
     let has_outage = |number| {
-        let mut runs = records.iter();
-        runs.any(|run| run.number == number && run.outage.is_some() && !run.needed_clock_restart)
+        let mut executions = played.iter().filter(|it| it.number == number);
+        executions.any(|it| it.outage.is_some() && !it.needed_clock_restart)
     };
     let required = (1..).zip(episodes).filter(|(_, series)| series.is_required);
     // The episodes that ended in an outage before any of their rounds counted, and the others.
@@ -219,15 +213,12 @@ fn accept_outages(episodes: &mut [Series<'_, &str>], records: &[EpisodeRecord]) 
 ///
 /// Episodes require rounds instead of single faults. In a schedule, a fault is required if the user
 /// named its class, or else if it was bound to take effect and `--time` did not cut it off.
-fn is_required(evidence: &Evidence, fault: &FaultReport) -> bool {
-    let plan = &evidence.plan;
-    let record = &evidence.record;
-    let spec = &fault.planned.fault;
+fn is_required(Run { plan, timeline }: Run<'_>, fault: &Fault) -> bool {
     if plan.faults.pacing() == Pacing::Rounds {
         return false;
     }
 
-    let class = spec.class();
+    let class = fault.class();
     if !plan.injection.nemesis.is_combined() {
         // The user named the classes. However, the sweep over crash points adds admin commands and
         // custom faults only to make the nodes reach more points, so those are not required.
@@ -237,15 +228,13 @@ fn is_required(evidence: &Evidence, fault: &FaultReport) -> bool {
     }
 
     // A combined nemesis, such as `mixed`, has chosen the classes itself.
-    let planned_end_ns = record
-        .phases
-        .main
-        .0
-        .saturating_add(nanos(plan.phases.time.0));
-    let is_cut_off = fault.window_ns.is_some_and(|(_, to)| to >= planned_end_ns)
-        || is_unstarted(evidence, fault);
-    // A role such as a proxy may never use its disk.
-    let may_have_idle_disk = class == FaultKind::Disk && plan.cluster.topology().roles.len() > 1;
-    let must_take_effect = is_certain(class) && spec.trigger.is_none() && !may_have_idle_disk;
-    must_take_effect && !is_cut_off
+    let planned_end = later(timeline.phases.main, plan.phases.time.0);
+    if fault.had_no_time || fault.held.is_some_and(|held| held.last() >= planned_end) {
+        return false; // `--time` cut it off.
+    }
+    if class == FaultKind::Disk && plan.cluster.topology().roles.len() > 1 {
+        return false; // A role such as a proxy may never use its disk.
+    }
+    // A fault that waits for a trigger may never start.
+    is_certain(class) && fault.spec.trigger.is_none()
 }

@@ -1,17 +1,21 @@
 //! The coverage rule, which decides whether a run has tested enough.
 //!
+//! Example: of five partitions, one dropped packets while clients got answers. Partitions then
+//! count as tested. They would not if each had either dropped nothing or silenced all clients.
+//!
 //! A *round* is one attempt at a fault situation. It counts if its main faults were confirmed, and
 //! operations of the relevant kinds were answered around them. A *series* holds the rounds with one
 //! subject, such as one class of faults. Each required series needs a round that counts. Even if no
 //! series is required, the run needs one such round.
 
 use crate::finding::facts::Shortfall;
-use ordeal_nemesis::internal::{ActionSpec, FaultEffect, FaultKind, FaultReport};
+use crate::timeline::{Fault, Outcome};
+use ordeal_nemesis::internal::{ActionSpec, FaultKind};
 
 /// One attempt at a situation: a round of an episode, or a part of a schedule.
 pub(super) struct Round<'a> {
     /// Its faults, or none if it ended before it had injected all of them.
-    pub(super) faults: Vec<&'a FaultReport>,
+    pub(super) faults: Vec<&'a Fault>,
     /// The relevant kinds of operation that had no answer.
     pub(super) unanswered: Vec<Shortfall>,
 }
@@ -38,20 +42,19 @@ impl Round<'_> {
     /// confirmed. A gate, which holds back selected messages, ranks lowest if no such message was
     /// sent: it was only a precaution.
     pub(super) fn is_confirmed(&self) -> bool {
-        let rank = |report: &&FaultReport| {
-            let fault = &report.planned.fault;
-            let is_idle_gate = matches!(fault.action, ActionSpec::Gate(_))
-                && matches!(report.effect, FaultEffect::NoEffect(_));
+        let rank = |fault: &&Fault| {
+            let is_gate = matches!(fault.spec.action, ActionSpec::Gate(_));
+            let is_idle_gate = is_gate && fault.outcome == Outcome::NoEffect;
             // Tuples compare from left to right, and `true` ranks above `false`.
             (
                 !is_idle_gate,
-                !fault.only_delays(),
+                !fault.spec.only_delays(),
                 is_certain(fault.class()),
             )
         };
         self.faults.iter().map(rank).max().is_some_and(|highest| {
-            let mut main_faults = self.faults.iter().filter(|report| rank(report) == highest);
-            main_faults.all(|report| report.effect.is_installed())
+            let mut main_faults = self.faults.iter().filter(|fault| rank(fault) == highest);
+            main_faults.all(|fault| fault.is_confirmed())
         })
     }
 

@@ -1,27 +1,24 @@
 //! Counts the operations of the main phase, in total and for each period in which clients must get
 //! answers despite the faults.
 
-use super::majority::{confirmed, periods};
+use super::majority::AnswersRequired;
 use super::request::TimedRequest;
 use super::tally::{Periods, Tally};
-use crate::config::span::Intervals;
-use crate::evidence::Evidence;
+use crate::timeline::{IntervalSet, Run};
 use ordeal_workloads::Kind;
 
 /// The operations of a run's main phase, collected in one pass over the history.
 pub(in crate::checks) struct ServiceCoverage<'a> {
-    pub(super) evidence: &'a Evidence,
+    pub(super) run: Run<'a>,
     /// The kinds of operation that the workload keeps sending.
     pub(super) kinds: Vec<Kind>,
     /// The operations of the whole main phase.
     pub(super) main: Tally,
     /// The periods in which clients must get answers, each with its operations.
     pub(super) periods: Periods,
-    /// The time of the first heal, if the faults never left the cluster able to serve for long
-    /// enough. The only period then starts at that heal.
-    pub(super) outage_end: Option<u64>,
+    pub(super) required: AnswersRequired,
     /// The times at which a confirmed fault was active.
-    faults: Intervals,
+    faults: IntervalSet,
     /// The number of successful operations.
     pub(super) ok: u64,
     /// The number of those that completed while a confirmed fault was active.
@@ -29,18 +26,18 @@ pub(in crate::checks) struct ServiceCoverage<'a> {
 }
 
 impl<'a> ServiceCoverage<'a> {
-    pub(super) fn new(evidence: &'a Evidence, mut kinds: Vec<Kind>) -> Self {
-        if !evidence.plan.capabilities().has_history {
+    pub(super) fn new(run: Run<'a>, mut kinds: Vec<Kind>) -> Self {
+        if !run.plan.capabilities().has_history {
             kinds.clear();
         }
-        let (periods, outage_end) = periods(evidence);
+        let required = AnswersRequired::of(run);
         ServiceCoverage {
-            evidence,
+            run,
             kinds,
             main: Tally::default(),
-            periods: Periods::new(periods),
-            outage_end,
-            faults: Intervals::merged(confirmed(&evidence.record.faults).map(|(_, window)| window)),
+            periods: Periods::new(required.periods()),
+            required,
+            faults: run.timeline.disruptions().map(|(_, held)| held).collect(),
             ok: 0,
             ok_during_faults: 0,
         }
@@ -55,7 +52,7 @@ impl<'a> ServiceCoverage<'a> {
         self.periods.add(request, part);
         if request.is_ok {
             self.ok += 1;
-            if self.faults.contains(request.to) {
+            if self.faults.contains(request.during.last()) {
                 self.ok_during_faults += 1;
             }
         }

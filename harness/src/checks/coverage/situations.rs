@@ -1,27 +1,25 @@
 //! Finds the situations that a run did not reach, although it could have.
+//!
+//! Example: a node lagged by 500 writes, but the system keeps 10,000 entries, so it never needed a
+//! snapshot. The run is valid, and says that it has not tested snapshots.
 
-use super::activity::leaderships;
-use super::unused_disks::tested_class;
-use crate::evidence::Evidence;
 use crate::finding::facts::Unreached;
 use crate::plan::Pacing;
-use ordeal_checker::history::Time;
+use crate::timeline::{Fault, Interval, PlayedRound, Run, Timeline};
 use ordeal_nemesis::DiskFaultKind;
 use ordeal_nemesis::fault::PacketEffect;
-use ordeal_nemesis::internal::{ActionSpec, FaultKind, FaultReport, Lag, RoundRecord};
+use ordeal_nemesis::internal::{ActionSpec, FaultKind, Lag};
 use ordeal_nemesis::planner::Nemesis;
 
 /// Returns the situations that a default run has missed. Any other run tests what its user chose.
-pub(in crate::checks) fn unreached(evidence: &Evidence) -> Vec<Unreached> {
-    let Evidence { plan, record, .. } = evidence;
+pub(in crate::checks) fn unreached(Run { plan, timeline }: Run<'_>) -> Vec<Unreached> {
     if plan.injection.nemesis != Nemesis::Mixed || plan.faults.pacing() != Pacing::Rounds {
         return Vec::new();
     }
 
-    let is_tested = |report: &&FaultReport| tested_class(report, record).is_some();
-    let faults = Vec::from_iter(record.faults.iter().filter(is_tested));
-    let rounds = record.episodes.iter().flat_map(|episode| &episode.rounds);
-    let rounds = Vec::from_iter(rounds.map(|round| Round::of(round, &faults)));
+    let faults = timeline.faults.iter();
+    let faults = Vec::from_iter(faults.filter(|fault| fault.tested_class().is_some()));
+    let rounds = Vec::from_iter(timeline.rounds().map(|round| Round::of(round, &faults)));
 
     let mut unreached = Vec::new();
     if !faults.iter().copied().any(is_disk_error) {
@@ -30,17 +28,17 @@ pub(in crate::checks) fn unreached(evidence: &Evidence) -> Vec<Unreached> {
     if !faults.iter().copied().any(is_reset) {
         unreached.push(Unreached::BrokenConnection);
     }
-    if plan.cluster.has_visible_failover() && !has_returned_as_leader(&rounds, evidence) {
+    if plan.cluster.has_visible_failover() && !has_returned_as_leader(&rounds, timeline) {
         unreached.push(Unreached::ReturnAsLeader);
     }
 
     // A standby of a fixed primary may have no snapshots, unless the target shows a sign of them.
-    let lags = rounds.iter().filter_map(|round| round.record.lag);
+    let lags = rounds.iter().filter_map(|round| round.played.lag);
     let is_sign = |lag: Lag| lag.needed_snapshot.is_some() || lag.received_snapshot.is_some();
     let is_replicated_log =
         plan.cluster.topology().has_leader && !plan.cluster.data_groups_with_failover().is_empty();
     if is_replicated_log || lags.clone().any(is_sign) {
-        if !record.has_snapshot_transfer && !rounds.iter().any(Round::has_snapshot) {
+        if !timeline.has_snapshot_transfer && !rounds.iter().any(Round::has_snapshot) {
             let longest_lag = lags.max_by_key(|lag| lag.writes);
             unreached.push(Unreached::Snapshot { longest_lag });
         }
@@ -53,35 +51,35 @@ pub(in crate::checks) fn unreached(evidence: &Evidence) -> Vec<Unreached> {
 
 /// A round with its confirmed faults.
 struct Round<'a> {
-    record: &'a RoundRecord,
-    faults: Vec<&'a FaultReport>,
+    played: &'a PlayedRound,
+    faults: Vec<&'a Fault>,
 }
 
 impl<'a> Round<'a> {
-    fn of(record: &'a RoundRecord, confirmed: &[&'a FaultReport]) -> Self {
+    fn of(played: &'a PlayedRound, confirmed: &[&'a Fault]) -> Self {
         let mut faults = confirmed.to_vec();
-        faults.retain(|report| record.faults.contains(&report.planned.id));
-        Round { record, faults }
+        faults.retain(|fault| played.faults.contains(&fault.id));
+        Round { played, faults }
     }
 
     fn has_snapshot(&self) -> bool {
-        self.record.lag.is_some_and(Lag::has_caused_snapshot)
+        self.played.lag.is_some_and(Lag::has_caused_snapshot)
     }
 
     /// Returns true if a trigger has crashed a node in a round with a snapshot. A crash without one
     /// only restarts the node while it lags.
     fn has_crash_at_snapshot(&self) -> bool {
-        let mut faults = self.faults.iter().map(|report| &report.planned.fault);
+        let mut faults = self.faults.iter().map(|fault| &fault.spec);
         // The crash may keep the node from reporting the snapshot that it needed.
-        let needed_snapshot = self.record.lag.and_then(|lag| lag.needed_snapshot);
+        let needed_snapshot = self.played.lag.and_then(|lag| lag.needed_snapshot);
         (self.has_snapshot() || needed_snapshot == Some(true))
             && faults.any(|fault| fault.is_crash() && fault.trigger.is_some())
     }
 }
 
-fn is_disk_error(report: &FaultReport) -> bool {
+fn is_disk_error(fault: &Fault) -> bool {
     use DiskFaultKind::{FsyncError, Full, FullAfter, ReadError, WriteError};
-    let ActionSpec::Disk(fault) = &report.planned.fault.action else {
+    let ActionSpec::Disk(fault) = &fault.spec.action else {
         return false;
     };
     matches!(
@@ -90,8 +88,8 @@ fn is_disk_error(report: &FaultReport) -> bool {
     )
 }
 
-fn is_reset(report: &FaultReport) -> bool {
-    let ActionSpec::Packets(fault) = &report.planned.fault.action else {
+fn is_reset(fault: &Fault) -> bool {
+    let ActionSpec::Packets(fault) = &fault.spec.action else {
         return false;
     };
     let mut effects = fault.shaping.effects();
@@ -100,23 +98,23 @@ fn is_reset(report: &FaultReport) -> bool {
 
 /// Returns true if a node began to lead between its return from a pause, a stop or a crash and the
 /// end of that round.
-fn has_returned_as_leader(rounds: &[Round<'_>], evidence: &Evidence) -> bool {
+fn has_returned_as_leader(rounds: &[Round<'_>], timeline: &Timeline) -> bool {
     use FaultKind::{Kill, Pause, PowerLoss, Stop};
-    let leaderships = leaderships(evidence, Time(u64::MAX));
+    for round in rounds {
+        for fault in &round.faults {
+            let Some(held) = fault.held else { continue };
+            if !matches!(fault.class(), Kill | Pause | PowerLoss | Stop) {
+                continue;
+            }
 
-    rounds.iter().any(|round| {
-        round.faults.iter().any(|report| {
-            let Some((_, returned_ns)) = report.window_ns else {
-                return false;
-            };
-            let afterward = returned_ns..=round.record.end_ns;
-            let mut later = leaderships
-                .iter()
-                .filter(|it| afterward.contains(&it.during.start.0));
-            matches!(
-                report.planned.fault.class(),
-                Kill | Pause | PowerLoss | Stop
-            ) && later.any(|leadership| leadership.is_among(&report.nodes))
-        })
-    })
+            let afterward = Interval::new(held.last(), round.played.during.last());
+            let mut leaderships = timeline.leaderships.iter();
+            if leaderships
+                .any(|it| fault.nodes.contains(&it.node) && afterward.contains(it.during.start))
+            {
+                return true;
+            }
+        }
+    }
+    false
 }

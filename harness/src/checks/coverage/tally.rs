@@ -1,8 +1,9 @@
 //! Counts the operations that were sent and answered within periods of a run.
 
-use super::majority::IntervalNs;
 use super::request::TimedRequest;
 use crate::finding::facts::Shortfall;
+use crate::timeline::Interval;
+use ordeal_checker::history::Time;
 use ordeal_workloads::Kind;
 use std::collections::BTreeMap;
 
@@ -92,10 +93,10 @@ impl Tally {
 /// Disjoint periods in order of time, each with the operations that lie entirely within it. An
 /// operation that only overlaps a period is not counted, because it may have taken effect while the
 /// period's faults were not active.
-pub(super) struct Periods(pub(super) Vec<(IntervalNs, Tally)>);
+pub(super) struct Periods(pub(super) Vec<(Interval, Tally)>);
 
 impl Periods {
-    pub(super) fn new(periods: impl IntoIterator<Item = IntervalNs>) -> Self {
+    pub(super) fn new(periods: impl IntoIterator<Item = Interval>) -> Self {
         let periods = periods.into_iter();
         Periods(periods.map(|period| (period, Tally::default())).collect())
     }
@@ -106,17 +107,19 @@ impl Periods {
         // Only the last period that had begun when the request was sent can contain it.
         let begun_count = self
             .0
-            .partition_point(|((from, _), _)| *from <= request.from);
-        if let Some(((_, to), tally)) = self.0[..begun_count].last_mut()
-            && request.to <= *to
+            .partition_point(|(period, _)| period.start <= request.during.start);
+        if let Some((period, tally)) = self.0[..begun_count].last_mut()
+            && period.covers(request.during)
         {
             tally.add(request, part);
         }
     }
 
-    /// Returns the operations of the period that starts at `from`.
-    pub(super) fn starting_at(&self, from: u64) -> Tally {
-        let index = self.0.binary_search_by_key(&from, |((from, _), _)| *from);
+    /// Returns the operations of the period that begins at `start`.
+    pub(super) fn starting_at(&self, start: Time) -> Tally {
+        let index = self
+            .0
+            .binary_search_by_key(&start, |(period, _)| period.start);
         index.map_or_else(|_| Tally::default(), |index| self.0[index].1.clone())
     }
 }

@@ -1,47 +1,34 @@
 //! Checks that the faults and the main phase were long enough for the system under test.
+//!
+//! Example: the leader is isolated for 2 s, but its lease lasts 10 s. No other node ever leads, so
+//! the run has not tested a failover.
 
-use super::activity::leaderships;
-use crate::evidence::Evidence;
 use crate::finding::check::Check;
 use crate::finding::facts::{FailoverRemedy, NoFailover, ShortTime};
-use crate::time::clock::{millis, nanos};
+use crate::time::clock::millis;
+use crate::timeline::{Fault, Interval, Leadership, Run};
 use ordeal_checker::finding::{Finding, Validity};
-use ordeal_checker::history::Time;
-use ordeal_nemesis::internal::{FaultReport, takes_out_leader};
+use ordeal_nemesis::internal::takes_out_leader;
+use std::time::Duration;
 
 /// The largest factor by which a suggested `--time` exceeds the current one.
 const GROWTH_MAX: u64 = 10;
 
-/// Returns true if `fault` never started because the schedule had used up its time in waits for the
-/// system, such as for elections.
-pub(super) fn is_unstarted(evidence: &Evidence, fault: &FaultReport) -> bool {
-    let record = &evidence.record;
-    record.interrupted.is_none() && record.unstarted.contains(&fault.planned.id)
-}
-
 /// Returns the time that a schedule needs, if some of its faults did not start.
-pub(super) fn short_time(evidence: &Evidence) -> Option<ShortTime> {
-    let record = &evidence.record;
-    let time_ms = evidence.plan.phases.time.as_millis();
+pub(super) fn short_time(Run { plan, timeline }: Run<'_>) -> Option<ShortTime> {
     // More `--time` would not help a run that its limit ended.
-    if record.limit.is_some() {
+    if timeline.ending.limit.is_some() {
         return None;
     }
-
-    let first_unstarted = record
-        .faults
-        .iter()
-        .find(|report| is_unstarted(evidence, report))?;
+    let unstarted = Vec::from_iter(timeline.faults.iter().filter(|fault| fault.had_no_time));
 
     // The run took `time_ms` to get through `reached_ms` of its schedule. The suggestion assumes
     // the same pace for all of it.
-    let reached_ms = first_unstarted
-        .planned
-        .at_ms
-        .max(time_ms / GROWTH_MAX)
-        .max(1);
+    let time_ms = plan.phases.time.as_millis();
+    let reached_ms = millis(unstarted.first()?.planned_after);
+    let reached_ms = reached_ms.max(time_ms / GROWTH_MAX).max(1);
     Some(ShortTime {
-        unstarted: record.unstarted.len(),
+        unstarted: unstarted.len(),
         suggested_s: rounded_s(time_ms.saturating_mul(time_ms) / reached_ms),
     })
 }
@@ -53,47 +40,27 @@ fn rounded_s(ms: u64) -> u64 {
 
 /// Returns an unknown finding if faults took out the leader of a cluster with failover, but no
 /// other node led during any of them or within the election timeout after it.
-pub(in crate::checks) fn check_failover(evidence: &Evidence) -> Option<Finding> {
-    let plan = &evidence.plan;
-    let record = &evidence.record;
-    let leaders = leaderships(evidence, Time(u64::MAX));
-    if leaders.is_empty() {
-        return None;
+pub(in crate::checks) fn check_failover(Run { plan, timeline }: Run<'_>) -> Option<Finding> {
+    if timeline.leaderships.is_empty() {
+        return None; // The target does not say who leads.
     }
 
     let topology = plan.cluster.topology();
-    let group = |fault: &FaultReport| topology.group(fault.planned.fault.scope.as_deref());
-    let faults: Vec<(&FaultReport, (u64, u64))> = record
-        .faults
-        .iter()
-        .filter(|fault| fault.effect.is_installed() && takes_out_leader(&fault.planned.fault))
-        .filter(|fault| topology.can_fail_over(group(fault)))
-        .filter_map(|fault| Some((fault, fault.window_ns?)))
-        .collect();
-
     let timeout = plan.cluster.election_timeout();
-    // A failover is a leader of the fault's group that the fault did not hit, and that led between
-    // the start of the fault and an election timeout after its end.
-    let has_failed_over = faults.iter().any(|(fault, (from, to))| {
-        leaders.iter().any(|leader| {
-            // A shard's leader counts only if it took over after the fault began. An earlier one
-            // leads a shard that the fault did not affect.
-            let is_new = leader.shard.is_none() || leader.during.start.0 > *from;
-            is_new
-                && leader.group(&topology) == group(fault)
-                && leader.during.end.0 > *from
-                && leader.during.start.0 <= to.saturating_add(nanos(timeout))
-                && !leader.is_among(&fault.nodes)
-        })
-    });
-    if has_failed_over {
-        return None;
+    let mut lengths = Vec::new();
+    for (fault, held) in timeline.disruptions() {
+        let group = topology.group(fault.spec.scope.as_deref());
+        if !takes_out_leader(&fault.spec) || !topology.can_fail_over(group) {
+            continue;
+        }
+        let mut leaderships = timeline.leaderships.iter().filter(|it| it.group == group);
+        if leaderships.any(|leadership| took_over(leadership, fault, held, timeout)) {
+            return None;
+        }
+        lengths.push(held.length());
     }
 
-    let lengths = faults
-        .iter()
-        .map(|(_, (from, to))| to.saturating_sub(*from));
-    let longest_ms = lengths.max()? / 1_000_000;
+    let longest_ms = millis(*lengths.iter().max()?);
     let timeout_ms = millis(timeout);
     // Suggest the setting that would have allowed a failover. If the schedule does not wait for
     // elections, its faults were too short. If it waits but no fault lasted an election timeout,
@@ -108,9 +75,19 @@ pub(in crate::checks) fn check_failover(evidence: &Evidence) -> Option<Finding> 
     };
 
     let facts = NoFailover {
-        faults: faults.len(),
+        faults: lengths.len(),
         longest_ms,
         remedy,
     };
     Some(Check::Failover.finding(Validity::Unknown, &facts))
+}
+
+/// Returns true if `leadership` is that of a node which `fault` did not hit, and which led while
+/// that was `held`, or within the election `timeout` after it.
+fn took_over(leadership: &Leadership, fault: &Fault, held: Interval, timeout: Duration) -> bool {
+    // A shard's leader from before the fault leads a shard that the fault did not affect.
+    if leadership.shard.is_some() && leadership.during.start <= held.start {
+        return false;
+    }
+    !fault.nodes.contains(&leadership.node) && leadership.during.overlaps(held.extended(timeout))
 }

@@ -45,7 +45,7 @@ pub(super) fn dependence(
         candidates.push(all_rules);
     }
 
-    let guarantees = &input.evidence.plan.checks.guarantees;
+    let guarantees = &input.run.plan.checks.guarantees;
     let violated = violated_objects(&input.results);
     let mut rules = BTreeSet::new();
     let mut cleared = BTreeSet::new();

@@ -3,10 +3,10 @@
 //!
 //! The *probe* is a write and a read that the harness sends to each node after the last heal.
 
-use crate::evidence::{NodeStatus, RunRecord};
 use crate::finding::facts::{
     FailedOperation, NodeDiagnosis, NodeOutput, NodeReport, ReplicationLag,
 };
+use crate::timeline::{FinalStatus, Timeline, operation};
 use ordeal_checker::history::Event;
 use ordeal_nemesis::Node;
 use ordeal_workloads::pairing::Operation;
@@ -14,15 +14,15 @@ use std::collections::BTreeMap;
 
 /// The evidence collected during one pass over the history.
 pub(crate) struct Diagnosis<'a> {
-    record: &'a RunRecord,
+    timeline: &'a Timeline,
     /// The completion of the last unsuccessful operation on each node.
-    failures: BTreeMap<String, Event>,
+    failures: BTreeMap<Node, Event>,
 }
 
 impl<'a> Diagnosis<'a> {
-    pub(crate) fn new(record: &'a RunRecord) -> Self {
+    pub(crate) fn new(timeline: &'a Timeline) -> Self {
         Diagnosis {
-            record,
+            timeline,
             failures: BTreeMap::new(),
         }
     }
@@ -32,45 +32,37 @@ impl<'a> Diagnosis<'a> {
     /// heal.
     pub(crate) fn record(&mut self, operation: &Operation, has_served: bool) {
         let invocation = &operation.invocation;
-        let phases = &self.record.phases;
+        let phases = &self.timeline.phases;
         let is_during_recovery = (phases.last_heal..phases.recovered).contains(&invocation.time)
             && !operation.is_final();
         if !is_during_recovery || operation.success().is_some() {
             return;
         }
-        let (Some(node), Some(completion)) = (&invocation.node, &operation.completion) else {
+        let (Some(node), Some(completion)) = (operation::node(invocation), &operation.completion)
+        else {
             return;
         };
         // A failure after the node has recovered for good does not explain why it was late.
-        if has_served && self.has_passed_probe(node) {
+        if has_served && self.timeline.recovery.has_served(node) {
             return;
         }
 
-        let previous = self.failures.get(node);
+        let previous = self.failures.get(&node);
         if previous.is_none_or(|last| last.time <= completion.time) {
-            self.failures.insert(node.clone(), completion.clone());
+            self.failures.insert(node, completion.clone());
         }
-    }
-
-    fn has_passed_probe(&self, node: &str) -> bool {
-        let index = node
-            .parse()
-            .ok()
-            .map(|Node(number)| usize::from(number) - 1);
-        matches!(
-            index.and_then(|index| self.record.served.get(index)),
-            Some(Some(_))
-        )
     }
 
     /// Returns the evidence about `node`. Its status and log are from the end of the probe, so they
     /// are omitted if it had recovered by then.
-    pub(crate) fn diagnose(&self, node: &str) -> NodeDiagnosis {
-        let all = &self.record.statuses;
-        let status = all
-            .iter()
-            .find(|status| status.node == node && !self.has_passed_probe(node));
-        let last_failure = self.failures.get(node).map(|end| FailedOperation {
+    pub(crate) fn diagnose(&self, node: Node) -> NodeDiagnosis {
+        let recovery = &self.timeline.recovery;
+        let status = if recovery.has_served(node) {
+            None
+        } else {
+            recovery.statuses.get(&node)
+        };
+        let last_failure = self.failures.get(&node).map(|end| FailedOperation {
             f: end.f.clone(),
             key: end.key.clone(),
             time: end.time,
@@ -78,7 +70,7 @@ impl<'a> Diagnosis<'a> {
         });
         NodeDiagnosis {
             last_failure,
-            status: status.map(|status| report(status, all)),
+            status: status.map(|status| report(status, &recovery.statuses)),
             output: status.and_then(output),
         }
     }
@@ -86,43 +78,44 @@ impl<'a> Diagnosis<'a> {
 
 /// Returns the node's panic message if it has one, because the last lines of its log are then only
 /// part of a stack trace.
-fn output(status: &NodeStatus) -> Option<NodeOutput> {
+fn output(status: &FinalStatus) -> Option<NodeOutput> {
     if let Some(message) = status.panic.clone() {
         return Some(NodeOutput::Panic { message });
     }
-    let lines: Vec<String> = status.log_tail.lines().map(str::to_owned).collect();
+    let lines = status.last_lines.clone();
     (!lines.is_empty()).then_some(NodeOutput::Tail { lines })
 }
 
-/// Compares `status` with the node in `all` that has applied the most entries.
-fn report(status: &NodeStatus, all: &[NodeStatus]) -> NodeReport {
-    let indexed = all
-        .iter()
-        .filter_map(|other| Some((other.applied?, other.last?, &other.node)));
-    let behind = indexed.max().and_then(|(applied, last, node)| {
-        let entries = applied
-            .checked_sub(status.applied?)
-            .filter(|lag| *lag > 0)?;
-        let node = node.clone();
-        Some(ReplicationLag {
-            entries,
-            node,
-            applied,
-            last,
-        })
-    });
+fn report(status: &FinalStatus, all: &BTreeMap<Node, FinalStatus>) -> NodeReport {
     NodeReport {
         role: status.role.clone(),
         term: status.term,
         applied: status.applied,
         last: status.last,
-        behind,
+        behind: lag(status, all),
     }
+}
+
+/// Compares `status` with the node in `all` that has applied the most entries.
+fn lag(status: &FinalStatus, all: &BTreeMap<Node, FinalStatus>) -> Option<ReplicationLag> {
+    let positions = all
+        .iter()
+        .filter_map(|(node, other)| Some((other.applied?, other.last?, node)));
+    let (applied, last, node) = positions.max()?;
+
+    let entries = applied.saturating_sub(status.applied?);
+    (entries > 0).then(|| ReplicationLag {
+        entries,
+        node: node.to_string(),
+        applied,
+        last,
+    })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::evidence::RunRecord;
     use crate::tests::parse;
     use ordeal_checker::history::Time;
     use serde_json::json;
@@ -140,6 +133,12 @@ mod tests {
         }
     }
 
+    fn timeline_of(record: RunRecord) -> Timeline {
+        let mut evidence = crate::tests::evidence();
+        evidence.record = record;
+        Timeline::of(&evidence)
+    }
+
     #[test]
     fn evidence_is_from_the_outage_of_its_node() {
         let statuses = json!([{ "node": "n3", "log_tail": "serving" }]);
@@ -150,7 +149,8 @@ mod tests {
         };
         record.phases.last_heal = Time(10);
         record.phases.recovered = Time(45);
-        let mut diagnosis = Diagnosis::new(&record);
+        let timeline = timeline_of(record);
+        let mut diagnosis = Diagnosis::new(&timeline);
         for (node, time, end, phase, has_served) in [
             ("n1", 9, "fail", "warm-up", false),
             ("n2", 30, "info", "recovery", true),
@@ -163,9 +163,9 @@ mod tests {
         ] {
             diagnosis.record(&operation(node, time, end, phase), has_served);
         }
-        assert_eq!(diagnosis.diagnose("n1"), NodeDiagnosis::default());
-        assert_eq!(diagnosis.diagnose("n3").output, None);
-        for node in ["n2", "n3"] {
+        assert_eq!(diagnosis.diagnose(Node(1)), NodeDiagnosis::default());
+        assert_eq!(diagnosis.diagnose(Node(3)).output, None);
+        for node in [Node(2), Node(3)] {
             let failure = diagnosis.diagnose(node).last_failure.unwrap();
             assert_eq!((failure.time, failure.key), (Time(30), Some(json!(30))));
             assert_eq!(failure.error.unwrap().code, "NO_LEADER");
@@ -184,7 +184,9 @@ mod tests {
             statuses: serde_json::from_value(statuses).unwrap(),
             ..RunRecord::new()
         };
-        let diagnose = |node| json!(Diagnosis::new(&record).diagnose(node));
+        let timeline = timeline_of(record);
+        let diagnose =
+            |node: &str| json!(Diagnosis::new(&timeline).diagnose(node.parse().unwrap()));
         assert!(diagnose("n1")["status"]["behind"].is_null());
         let behind = json!({ "entries": 50, "node": "n1", "applied": 90, "last": 91 });
         let status =

@@ -8,8 +8,9 @@ use super::{NodeRecovery, Recovery};
 use crate::custom::OperationKinds;
 use crate::finding::facts::Promptness;
 use crate::plan::Plan;
-use crate::time::clock::nanos;
+use crate::timeline::{Interval, later, operation};
 use ordeal_checker::history::Time;
+use ordeal_nemesis::Node;
 use ordeal_workloads::internal::is_declined;
 use ordeal_workloads::pairing::Operation;
 use ordeal_workloads::{Kind, Request};
@@ -72,7 +73,7 @@ impl ServiceTimes {
         self.first = earliest(self.first, Some(invoked));
         self.served = earliest(self.served, served);
 
-        let is_prompt = |at: Time| at <= deadline || at.0.saturating_sub(invoked.0) < nanos(grace);
+        let is_prompt = |at: Time| at <= deadline || at < later(invoked, grace);
         match served {
             // A request that was sent after the deadline does not show whether the node was in
             // time.
@@ -100,7 +101,7 @@ pub(crate) struct RecoveryTracker<'a> {
     operations: OperationKinds,
     bound: Duration,
     /// For each node, one entry per element of `kinds`.
-    service_times: BTreeMap<String, [ServiceTimes; 2]>,
+    service_times: BTreeMap<Node, [ServiceTimes; 2]>,
     /// Whether the client marked any failure as declined. If it never does, its failures may be
     /// rejections by a working node, so they do not make a node late.
     marks_declined: bool,
@@ -125,7 +126,7 @@ impl<'a> RecoveryTracker<'a> {
     }
 
     fn deadline(&self) -> Time {
-        Time(self.healed.0.saturating_add(nanos(self.bound)))
+        later(self.healed, self.bound)
     }
 
     /// Records `operation`. Operations may arrive in any order.
@@ -144,7 +145,7 @@ impl<'a> RecoveryTracker<'a> {
         };
         self.marks_declined |= declined;
 
-        let Some(node) = invoked.node.as_ref() else {
+        let Some(node) = operation::node(invoked) else {
             return;
         };
         if invoked.time < self.healed {
@@ -152,7 +153,7 @@ impl<'a> RecoveryTracker<'a> {
         }
 
         let served = operation.success().map(|event| event.time);
-        let times = self.service_times.entry(node.clone()).or_default();
+        let times = self.service_times.entry(node).or_default();
         for (kind, times) in self.kinds.iter().zip(times) {
             if kind.f != f || kind.kind != invoked_kind {
                 continue;
@@ -167,16 +168,16 @@ impl<'a> RecoveryTracker<'a> {
     }
 
     /// Returns true if `node` has served both kinds in the operations recorded so far.
-    pub(crate) fn has_served(&self, node: &str) -> bool {
-        let times = self.service_times.get(node);
+    pub(crate) fn has_served(&self, node: Node) -> bool {
+        let times = self.service_times.get(&node);
         times.is_some_and(|times| times.iter().all(|kind| kind.served.is_some()))
     }
 
     /// Returns the recovery of all nodes. `probed` holds the time at which each served the final
     /// probe.
-    pub(crate) fn finish(self, probed: &[Option<Time>]) -> Recovery {
-        let nodes = (1..).zip(probed).map(|(number, probed)| {
-            let recorded = self.service_times.get(&format!("n{number}")).copied();
+    pub(crate) fn finish(self, probed: &BTreeMap<Node, Option<Time>>) -> Recovery {
+        let nodes = probed.iter().map(|(node, probed)| {
+            let recorded = self.service_times.get(node).copied();
             let times = recorded.unwrap_or_default().map(|mut times| {
                 // If the client marks declined requests, a failure without that mark is real.
                 times.unserved |= times.unmarked_failure && self.marks_declined;
@@ -202,7 +203,7 @@ fn node_recovery(
     times: [ServiceTimes; 2],
     deadline: Time,
 ) -> NodeRecovery {
-    let since_heal = |at: Time| Duration::from_nanos(at.0.saturating_sub(healed.0));
+    let since_heal = |at: Time| Interval::new(healed, at).length();
     let [write, read] = times;
     let served_both = write
         .served
@@ -263,7 +264,7 @@ mod tests {
                 completion,
             });
         }
-        tracker.finish(&[probed.map(Time)]).nodes[0]
+        tracker.finish(&[(Node(1), probed.map(Time))].into()).nodes[0]
     }
 
     #[test]

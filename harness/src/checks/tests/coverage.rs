@@ -96,7 +96,10 @@ fn leader_faults_must_change_the_leader() {
             evidence.plan.injection.timing.await_elections,
             evidence.plan.cluster.nodes,
         ) = (awaits, nodes);
-        let found = crate::checks::coverage::failover(&evidence);
+        let found = crate::checks::coverage::failover(timeline::Run {
+            plan: &evidence.plan,
+            timeline: &Timeline::of(&evidence),
+        });
         assert_eq!(
             json!(found.map(|finding| finding.details["type"].clone())),
             json!(remedy)

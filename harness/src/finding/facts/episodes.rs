@@ -5,7 +5,7 @@
 
 use super::{FaultRef, Overload};
 use ordeal_checker::history::Time;
-use ordeal_nemesis::internal::{ElectionResult, EpisodeRecord};
+use ordeal_nemesis::internal::ElectionResult;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -42,9 +42,7 @@ pub(crate) struct SteeredElections {
 }
 
 impl SteeredElections {
-    pub(crate) fn of(episodes: &[EpisodeRecord]) -> Option<Self> {
-        let rounds = episodes.iter().flat_map(|episode| &episode.rounds);
-        let results = Vec::from_iter(rounds.flat_map(|round| round.elections.iter().copied()));
+    pub(crate) fn of(results: &[ElectionResult]) -> Option<Self> {
         let count = |wanted| results.iter().filter(|result| **result == wanted).count();
         (!results.is_empty()).then(|| SteeredElections {
             won: count(ElectionResult::Won),

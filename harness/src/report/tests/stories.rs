@@ -1,9 +1,9 @@
 //! The stories of anomalies that the real checks found in short histories.
 
-use crate::evidence::fault_view::FaultView;
 use crate::report::sample::Sample;
 use crate::report::text;
 use crate::tests::{MS, events_of, verdict_of};
+use crate::timeline::Fault;
 use crate::verdict::AxisVerdict;
 use ordeal_checker::finding::Details;
 use ordeal_checker::history::Time;
@@ -18,10 +18,9 @@ fn run(workload: &str, script: &str) -> Sample {
     sample.verdict.workload = workload.to_owned();
     sample.verdict.consistency = checked.consistency;
     sample.verdict.durability = checked.durability;
-    let window = |from: u64, to: u64| (Time(from * MS), Time(to * MS));
     sample.faults = vec![
-        FaultView::sample("isolate n1", &["n1"], window(1_005, 1_500)),
-        FaultView::sample("kill n2", &["n2"], window(1_800, 1_900)),
+        fault("isolate n1", 1_005, 1_500),
+        fault("kill n2", 1_800, 1_900),
     ];
     sample.observations.clear();
     sample
@@ -75,11 +74,16 @@ fn story_of_a_transaction_names_the_write_that_is_missing() {
     insta::assert_snapshot!(runs.each_ref().map(story).join("\n\n"));
 }
 
+/// Returns a fault on the node that its `notation` ends with, between two times in milliseconds.
+fn fault(notation: &str, from: u64, to: u64) -> Fault {
+    let node = notation.split_once(' ').unwrap().1;
+    Fault::sample(notation, node, Time(from * MS), Time(to * MS))
+}
+
 #[test]
 fn story_ends_every_fault_that_ended_before_the_anomaly() {
     let mut sample = run("set", "add 5 ok; add 6 ok; final read-set null [5,5,6]");
-    let window = (Time(1_100 * MS), Time(1_400 * MS));
-    sample.faults[1] = FaultView::sample("pause n1", &["n1"], window);
+    sample.faults[1] = fault("pause n1", 1_100, 1_400);
     let story = story(&sample);
     for end in ["pause n1 ends", "isolate n1 ends"] {
         assert!(story.contains(end), "{story}");
@@ -130,10 +134,11 @@ fn story_says_only_what_is_known_of_the_cause() {
 
     let stories = stories.map(|faults| {
         let mut sample = run("register", script);
-        sample.faults = Vec::from_iter(faults.into_iter().map(|(what, from, to)| {
-            let node = what.split_once(' ').unwrap().1;
-            FaultView::sample(what, &[node], (Time(from * MS), Time(to * MS)))
-        }));
+        sample.faults = Vec::from_iter(
+            faults
+                .into_iter()
+                .map(|(what, from, to)| fault(what, from, to)),
+        );
         story(&sample)
     });
     insta::assert_snapshot!(stories.join("\n\n"));

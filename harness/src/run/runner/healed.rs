@@ -2,10 +2,13 @@
 //! restart, and from when its recovery is timed.
 
 use super::context::RunContext;
-use crate::checks::{Circumstances, Symptom, backoff_ms, has_remaining_fault};
-use crate::evidence::NodeDeath;
+use super::remains::has_remaining_fault;
+use crate::checks::{Circumstances, Symptom};
+use crate::evidence::NodeExit;
 use crate::finding::facts::Unhealed;
 use crate::run::error::RunError;
+use crate::time::clock::nanos;
+use crate::timeline::Fault;
 use ordeal_checker::history::Time;
 use ordeal_nemesis::Node;
 use ordeal_nemesis::internal::{FaultKind, FaultReport};
@@ -54,8 +57,8 @@ pub(super) fn restart_exited_nodes(
         };
         let recorded_time = run.cluster.mortality.lock().time_of(&exit);
         let time = recorded_time.unwrap_or_else(|| run.setting.clock.now());
-        let exit = NodeDeath::new(time, exit);
-        if Circumstances::during_run(reports).excuses(Symptom::Exit(&exit)) {
+        let exit = NodeExit::new(time, exit);
+        if Circumstances::during_run(&Fault::all(reports)).excuses(Symptom::Exit(&exit)) {
             let message = format!("{node} exited after its fault was healed; restarting it");
             run.live.log("restart", message);
             nodes.start(node)?;
@@ -86,7 +89,7 @@ pub(super) fn last_heal(
         }
 
         // After a partition, TCP's backoff still delays the existing connections.
-        let backoff_ns = backoff_ms(report).unwrap_or(0) * 1_000_000;
+        let backoff_ns = Fault::of(report).tcp_backoff.map_or(0, nanos);
         // Healing a clock that was ahead steps it back, which can stall a node for as long.
         let step_end_ns = report.backward_step_end_ns().unwrap_or(0).min(now.0);
         Some(Time(end_ns.saturating_add(backoff_ns).max(step_end_ns)))

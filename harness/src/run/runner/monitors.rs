@@ -65,7 +65,7 @@ impl Monitors {
             let mut deaths = deployed.deaths();
             for during_shutdown in &mut deaths[earlier_deaths..] {
                 during_shutdown
-                    .death
+                    .process
                     .status
                     .push_str(", during the final shutdown");
             }

@@ -13,7 +13,7 @@ use super::context::RunContext;
 use super::probers::Probers;
 use super::workers::Workers;
 use crate::checks::{Circumstances, Symptom};
-use crate::evidence::NodeDeath;
+use crate::evidence::NodeExit;
 use crate::plan::{Pace, PlannedWorkers};
 use crate::run::error::RunError;
 use crate::run::restart_requests::RestartRequests;
@@ -187,12 +187,12 @@ impl<'r, 'a> WarmUp<'r, 'a> {
     fn report_crash(&mut self) {
         // Some exits are excused even without a fault, such as a requested restart. A crash that
         // the user has accepted as a known finding does not stop the run either.
-        let is_new_crash = |exit: &NodeDeath| {
+        let is_new_crash = |exit: &NodeExit| {
             !Circumstances::during_run(&[]).excuses(Symptom::Exit(exit))
-                && !self.run.cluster.revival.is_known(&exit.death)
+                && !self.run.cluster.revival.is_known(&exit.process)
         };
         if let Some(crash) = self.run.deployed.deaths().into_iter().find(is_new_crash) {
-            let reason = format!("{} crashed during the warm-up", crash.death.node);
+            let reason = format!("{} crashed during the warm-up", crash.process.node);
             // Only the first violation is kept.
             let _ = self.run.setting.violation.set(reason);
             self.run.has_early_crash = true;

@@ -7,11 +7,12 @@ use super::StepRunner;
 use super::running_fault::RunningFault;
 use crate::checks::{Circumstances, Symptom};
 use crate::evidence::FaultLine;
-use crate::evidence::NodeDeath;
+use crate::evidence::NodeExit;
 use crate::run::aimed::AllowedReads;
 use crate::run::injection_context::InjectionContext;
 use crate::run::shards::Interest;
 use crate::time::clock::{millis, nanos};
+use crate::timeline::Fault;
 use ordeal_checker::history::Time;
 use ordeal_nemesis::backend::{AdminCommand, AdminCommandKind};
 use ordeal_nemesis::internal::{
@@ -166,8 +167,8 @@ impl<'scope, 'env> LiveCluster<'scope, 'env> {
 
         let time = cluster.mortality.lock().time_of(&exit);
         let time = time.unwrap_or_else(|| clock.now());
-        let exit = NodeDeath::new(time, exit);
-        if Circumstances::during_run(&self.finished).excuses(Symptom::Exit(&exit)) {
+        let exit = NodeExit::new(time, exit);
+        if Circumstances::during_run(&Fault::all(&self.finished)).excuses(Symptom::Exit(&exit)) {
             return nodes.start(node).is_ok();
         }
 

@@ -5,7 +5,8 @@
 //! write and a power loss shows that the power loss is not to blame.
 
 use crate::checks::diagnosis::Diagnosis;
-use ordeal_checker::history::{Event, Time};
+use crate::timeline::Interval;
+use ordeal_checker::history::Event;
 use ordeal_workloads::pairing::Operation;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -29,7 +30,7 @@ struct Writes {
 }
 
 struct Write {
-    interval: (Time, Time),
+    interval: Interval,
     /// The key and the new value, if the write replaces the whole value of a key.
     replacement: Option<String>,
 }
@@ -66,14 +67,14 @@ impl Survivors {
             writes.has_loss = true;
         } else {
             writes.others.push(Write {
-                interval: (invocation.time, completion.time),
+                interval: Interval::new(invocation.time, completion.time),
                 replacement: replacement(invocation),
             });
         }
     }
 
-    /// Returns the invocation and the completion of each survivor, in order.
-    pub(super) fn finish(self) -> Vec<(Time, Time)> {
+    /// Returns the period of each survivor, in order of invocation.
+    pub(super) fn finish(self) -> Vec<Interval> {
         let alike = self.alike.into_values().filter(|writes| writes.has_loss);
 
         // The checks cannot tell whether a write was lost before another one replaced it. So a
@@ -84,7 +85,7 @@ impl Survivors {
             .filter(|write| write.replacement.as_ref().is_none_or(is_visible));
 
         let mut intervals = Vec::from_iter(survivors.map(|write| write.interval));
-        intervals.sort_unstable();
+        intervals.sort_by_key(|interval| (interval.start, interval.end));
         intervals
     }
 }

@@ -1,6 +1,6 @@
 //! The conditions that end the startup with an error before its timeout.
 
-use crate::evidence::NodeDeath;
+use crate::evidence::NodeExit;
 use crate::finding::facts::NodeOutput;
 use crate::run::error::RunError;
 use crate::run::runner::context::RunContext;
@@ -25,7 +25,8 @@ pub(in crate::run::runner) fn check_startup(run: &RunContext<'_>) -> Result<(), 
 /// Returns an error if a node has exited, unless it has requested a restart.
 pub(in crate::run::runner) fn check_no_exit(run: &RunContext<'_>) -> Result<(), RunError> {
     let mut deaths = run.deployed.deaths().into_iter();
-    let Some(NodeDeath { death, .. }) = deaths.find(|exit| !exit.has_requested_restart) else {
+    let Some(NodeExit { process: death, .. }) = deaths.find(|exit| !exit.has_requested_restart)
+    else {
         return Ok(());
     };
     // A mistake in the description, such as a port in use twice, may be the cause of the exit.

@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 
 /// Returns true if a backend reports an `active` fault, or if a heal failed and the target cannot
 /// have caused the failure.
-pub(crate) fn has_remaining_fault(records: &[FaultReport], active: &ActiveFaults) -> bool {
+pub(super) fn has_remaining_fault(records: &[FaultReport], active: &ActiveFaults) -> bool {
     let backend_failed = |record: &FaultReport| !record.healed && !target_can_block_heal(record);
     !active.is_empty() || records.iter().any(backend_failed)
 }
@@ -32,7 +32,7 @@ fn target_can_block_heal(record: &FaultReport) -> bool {
 ///
 /// `statuses` returns the status of each node that responds. It is called only if a membership
 /// fault took effect or still may.
-pub(crate) fn member_doubt(
+pub(super) fn member_doubt(
     records: &[FaultReport],
     nodes: &[Node],
     statuses: impl FnOnce() -> Vec<NodeStatus>,
