@@ -9,8 +9,14 @@ use crate::history::History;
 use crate::linearizability::facts::Location;
 use crate::linearizability::{Linearizability, OperationSummary, cycle_in, explanation};
 use crate::model::Model;
+use crate::protocol::invariant::{Invariant, Scope};
 pub use crate::render::cycle::CycleStep;
 use crate::render::cycle::{dependency_steps, steps};
+
+/// Returns true if each member can keep `invariant` by itself, whatever the others do.
+pub fn is_rule_for_one_member(invariant: Invariant) -> bool {
+    invariant.scope() != Scope::Group
+}
 
 /// Operations that cannot be ordered, because each must precede the next.
 #[derive(Clone, Debug)]

@@ -36,7 +36,7 @@ mod elector;
 pub(crate) mod event;
 mod files;
 mod group;
-mod invariant;
+pub(crate) mod invariant;
 mod lines;
 mod log;
 mod member;

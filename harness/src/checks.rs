@@ -33,6 +33,7 @@ mod page_cache;
 mod progress;
 mod recovery;
 mod ruling;
+mod split;
 mod stalls;
 mod starvation;
 mod steps;
@@ -49,7 +50,7 @@ mod witness;
 
 pub(crate) use distinct::{identify_findings, new_occurrences};
 #[cfg(test)]
-pub(crate) use excuses::EXCUSES;
+pub(crate) use excuses::PRINCIPLES;
 pub(crate) use excuses::{Circumstances, can_cause};
 pub(crate) use hints::hints;
 pub(crate) use history::{WorkloadResults, check_history};

@@ -217,7 +217,7 @@ pub(crate) fn open_with_verdict(path: &Path) -> Result<(StoredRun, Verdict), Fai
 
 #[cfg(test)]
 mod tests {
-    use crate::checks::EXCUSES;
+    use crate::checks::PRINCIPLES;
     use crate::finding::facts::Effect;
     use crate::tests::run_without_verdict;
     use crate::verdict::Exit;
@@ -226,21 +226,27 @@ mod tests {
     /// `INSTA_UPDATE=always` regenerates the table.
     #[test]
     fn manual_lists_every_excuse() {
-        let header = "| excuse | effect | failure and condition | when | reason |\n";
-        let mut table = format!("{header}|---|---|---|---|---|\n");
-        for excuse in EXCUSES {
-            let effect = match excuse.effect {
-                Effect::Excused => "excused",
-                Effect::Undecided => "undecided",
-            };
-            let cells = excuse.manual.join(" | ");
-            writeln!(table, "| `{}` | {effect} | {cells} |", excuse.name).unwrap();
+        let mut tables = String::new();
+        for (principle, rows) in PRINCIPLES {
+            writeln!(tables, "### {principle}\n").unwrap();
+            tables += "| excuse | effect | failure and condition | when | reason |\n";
+            tables += "|---|---|---|---|---|\n";
+            for excuse in rows {
+                let effect = match excuse.effect {
+                    Effect::Excused => "excused",
+                    Effect::Undecided => "undecided",
+                };
+                let cells = excuse.manual.join(" | ");
+                writeln!(tables, "| `{}` | {effect} | {cells} |", excuse.name).unwrap();
+            }
+            tables += "\n";
         }
 
         let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/excuses.md");
         let page = std::fs::read_to_string(path).unwrap();
-        let (before, rest) = page.split_once(header).unwrap();
-        let expected = format!("{before}{table}\n{}", rest.split_once("\n\n").unwrap().1);
+        let before = &page[..page.find("### ").unwrap()];
+        let after = &page[page.find("## What is not an excuse").unwrap()..];
+        let expected = format!("{before}{tables}{after}");
         if std::env::var("INSTA_UPDATE").is_ok_and(|mode| mode == "always") {
             return std::fs::write(path, expected).unwrap();
         }

@@ -16,7 +16,7 @@ use crate::finding::facts::NodeEvent;
 pub(crate) use lines::{ClockReading, FaultLine, Observation};
 pub(crate) use machine_load::{CpuTime, MachineLoad};
 pub(crate) use record::{
-    Milestones, NodeExit, NodeStatus, RECORD_FILE, Rerun, RunRecord, Transition,
+    Milestones, NodeExit, NodeStatus, RECORD_FILE, RequestedExit, Rerun, RunRecord, Transition,
 };
 
 use crate::failure::Failure;

@@ -20,7 +20,7 @@ mod status;
 mod step;
 mod stored_fault;
 
-pub(crate) use crate::evidence::{MachineLoad, Milestones, NodeExit};
+pub(crate) use crate::evidence::{MachineLoad, Milestones, NodeExit, RequestedExit};
 pub(crate) use audit::Audit;
 pub(crate) use episode::{Outage, PlayedEpisode, PlayedRound};
 pub(crate) use fault::{Fault, Outcome, Process};
@@ -76,6 +76,8 @@ pub(crate) struct Timeline {
     // What the nodes did.
     /// The exits of processes that ordeal had not stopped, in order of time.
     pub(crate) exits: Vec<NodeExit>,
+    /// The stops and kills at which a node ended in an irregular way, without having crashed.
+    pub(crate) requested_exits: Vec<RequestedExit>,
     /// The answers to status polls.
     pub(crate) statuses: Statuses,
     /// The periods in which a node led, in order of their start.
@@ -175,6 +177,7 @@ impl Timeline {
             own_commands: record.own_commands,
 
             exits: record.deaths.clone(),
+            requested_exits: record.requested_exits.clone(),
             leaderships: statuses.leaderships(&plan.cluster.topology()),
             statuses,
             reports: evidence.events.clone(),

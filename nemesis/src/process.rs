@@ -7,6 +7,7 @@ mod crash_message;
 mod daemon;
 mod ending;
 mod exit;
+mod irregular;
 mod log;
 mod memory;
 mod pause;
@@ -47,6 +48,7 @@ pub mod internal {
             without_colors,
         },
         ending::Ending,
+        irregular::{IrregularExit, Irregularity},
         log::log_excerpt,
     };
     pub use crate::process_tree::family_of;
@@ -359,6 +361,15 @@ impl Processes {
     pub fn with_machines(mut self, machines: BTreeMap<Node, Machine>) -> Self {
         self.machines = machines;
         self
+    }
+
+    /// Returns the requested exits so far that were irregular, without being unexpected.
+    #[doc(hidden)]
+    pub fn irregular_exits(&self) -> Vec<irregular::IrregularExit> {
+        let of_node = |supervisor: &Arc<Supervisor>| supervisor.irregular_exits().clone();
+        let mut all = Vec::from_iter(self.supervisors.values().flat_map(of_node));
+        all.sort_by_key(|exit| exit.at);
+        all
     }
 
     /// Sends SIGTERM, then SIGKILL after `deadline`, and returns the exit status. Resumes a paused

@@ -10,7 +10,7 @@ use super::need::{Field, Need};
 
 /// Whose steps can break an invariant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Scope {
+pub(crate) enum Scope {
     /// A rule that each member can keep, whatever the others do.
     Member,
     /// Such a rule, provided that the member's disk keeps what was synced.
@@ -55,7 +55,7 @@ macro_rules! invariants {
                 match self { $(Invariant::$variant => &[$(Kind::$kind),*],)* }
             }
 
-            pub(super) const fn scope(self) -> Scope {
+            pub(crate) const fn scope(self) -> Scope {
                 match self { $(Invariant::$variant => Scope::$scope,)* }
             }
         }

@@ -105,7 +105,7 @@ pub(super) fn check_variant(
     check(run, history, workload, budget, guarantees, doubted_codes)
 }
 
-/// Runs the checks. If the limit ended the wait for convergence, discounts what may be lag.
+/// Runs the checks. If the nodes had too little time to agree, discounts what may be lag.
 fn check(
     run: Run<'_>,
     history: History<'_>,
@@ -120,7 +120,8 @@ fn check(
     let has_failed = |finding: &Finding| finding.validity == Validity::Invalid;
     let mut all = check(history)?;
     let is_cut_short = run.timeline.convergence.is_some_and(|it| it.is_cut_short);
-    if !is_cut_short || !all.all_findings().any(has_failed) {
+    let was_starved = run.timeline.starvation_in_convergence.is_some();
+    if !(is_cut_short || was_starved) || !all.all_findings().any(has_failed) {
         return Ok(all);
     }
 

@@ -5,6 +5,7 @@
 //! which holds the run's plan and timeline, and the facts collected from its history.
 
 use super::ruling::{Ruling, worst};
+use super::split::fits_split;
 use super::survey::{Observer, Survey};
 use super::symptom::Symptom;
 use super::unsettled::may_be_lag;
@@ -163,7 +164,8 @@ pub(super) fn findings(
             let symptom = if may_be_lag(finding) {
                 Symptom::PossibleLag
             } else {
-                Symptom::Violation(axis)
+                let fits_split = fits_split(finding);
+                Symptom::Violation { axis, fits_split }
             };
             let ruling = Ruling::on(symptom, survey.run);
             finding.validity = ruling.validity();

@@ -15,7 +15,7 @@ pub(super) struct Ruling<'a> {
 
 impl<'a> Ruling<'a> {
     pub(super) fn on(symptom: Symptom<'a>, run: Run<'_>) -> Self {
-        let excuse = Circumstances::after_run(run).first_excuse(symptom);
+        let excuse = Circumstances::after_run(run).deciding_row(symptom);
         Ruling { symptom, excuse }
     }
 

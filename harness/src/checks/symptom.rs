@@ -7,7 +7,7 @@
 
 use crate::finding::axis::Axis;
 use crate::finding::facts::{NodeEvent, SymptomKind};
-use crate::timeline::{EndedStep, Interval, NodeExit, Outage, PlayedEpisode, Run};
+use crate::timeline::{EndedStep, Interval, NodeExit, Outage, PlayedEpisode, RequestedExit, Run};
 use ordeal_checker::history::Time;
 use ordeal_nemesis::Node;
 use ordeal_nemesis::scenario::StepStatus;
@@ -17,6 +17,8 @@ use ordeal_nemesis::scenario::StepStatus;
 pub(crate) enum Symptom<'a> {
     /// A process exited although the harness had not stopped it.
     Exit(&'a NodeExit),
+    /// A process that the harness had stopped ended in an irregular way.
+    RequestedExit(&'a RequestedExit),
     /// A node or a test command reported an error, or the nodes' states differ.
     Report(&'a NodeEvent),
     /// Nodes missed the recovery bound after the last heal.
@@ -48,7 +50,11 @@ pub(crate) enum Symptom<'a> {
         is_in_doubt: bool,
     },
     /// A check of this axis is invalid.
-    Violation(Axis),
+    Violation {
+        axis: Axis,
+        /// Whether a correct system would show it if its nodes had formed separate clusters.
+        fits_split: bool,
+    },
     /// A check is invalid only because of final reads on which the nodes did not agree.
     PossibleLag,
 }
@@ -88,15 +94,15 @@ impl<'a> Scope<'a> {
 impl Symptom<'_> {
     pub(super) fn kind(self) -> SymptomKind {
         match self {
-            Symptom::Exit(_) => SymptomKind::Exit,
+            Symptom::Exit(_) | Symptom::RequestedExit(_) => SymptomKind::Exit,
             Symptom::Report(_) => SymptomKind::Error,
             Symptom::NoRecovery { .. } | Symptom::StalledGroups { .. } => SymptomKind::NoRecovery,
             Symptom::Stall(_) | Symptom::StallUntilRestart(_) => SymptomKind::Stall,
             Symptom::Outage { .. } => SymptomKind::Outage,
             Symptom::FailedExpectation(_) => SymptomKind::FailedExpectation,
-            Symptom::ViolationAfterDamage { .. } | Symptom::Violation(_) | Symptom::PossibleLag => {
-                SymptomKind::Violation
-            }
+            Symptom::ViolationAfterDamage { .. }
+            | Symptom::Violation { .. }
+            | Symptom::PossibleLag => SymptomKind::Violation,
         }
     }
 
@@ -111,6 +117,7 @@ impl Symptom<'_> {
     pub(super) fn time(self) -> Option<Time> {
         match self {
             Symptom::Exit(exit) => Some(exit.time),
+            Symptom::RequestedExit(exit) => Some(exit.time),
             Symptom::Report(event) => Some(event.time),
             Symptom::NoRecovery { since, .. } | Symptom::StalledGroups { since } => Some(since),
             Symptom::Stall(Silence { during, .. }) | Symptom::StallUntilRestart(during) => {
@@ -118,9 +125,9 @@ impl Symptom<'_> {
             }
             Symptom::Outage { outage, .. } => Some(outage.during.start),
             Symptom::FailedExpectation(step) => Some(step.end()),
-            Symptom::ViolationAfterDamage { .. } | Symptom::Violation(_) | Symptom::PossibleLag => {
-                None
-            }
+            Symptom::ViolationAfterDamage { .. }
+            | Symptom::Violation { .. }
+            | Symptom::PossibleLag => None,
         }
     }
 
@@ -128,6 +135,7 @@ impl Symptom<'_> {
     pub(crate) fn node(self) -> Option<Node> {
         match self {
             Symptom::Exit(exit) => Some(exit.process.node),
+            Symptom::RequestedExit(exit) => Some(exit.node),
             Symptom::Report(event) => Some(event.node),
             Symptom::Stall(silence) => Some(silence.node),
             _ => None,
@@ -138,6 +146,7 @@ impl Symptom<'_> {
 /// Returns the failures that the timeline shows without the history.
 pub(super) fn detect(Run { plan, timeline }: Run<'_>) -> Vec<Symptom<'_>> {
     let mut all = Vec::from_iter(timeline.exits.iter().map(Symptom::Exit));
+    all.extend(timeline.requested_exits.iter().map(Symptom::RequestedExit));
 
     for event in &timeline.reports {
         if event.kind.anomaly().is_some() {

@@ -1,4 +1,5 @@
-//! Separates lag from violations, in a run whose limit ended the wait for the nodes to agree.
+//! Separates lag from violations, in a run whose nodes had too little time to agree: its limit
+//! ended the wait, or the machine starved them.
 //!
 //! Example: `--limit` ends the wait while n3 still lacks the last ten writes, which n1 returns.
 //! They are not lost, and n3 might have received them a second later.
@@ -179,8 +180,7 @@ impl Display for PossibleLag {
         }
         write!(
             f,
-            "{} in the final reads may be lag, because --limit ended the wait for the nodes to \
-             agree",
+            "{} in the final reads may be lag, because the nodes had too little time to agree",
             counted(self.possible_lag, "wrong result")
         )
     }

@@ -19,7 +19,7 @@ use ordeal_checker::history::Time;
 use ordeal_nemesis::internal::EpisodeRecord;
 use ordeal_nemesis::internal::{CrashPoint, Denial, FaultReport, Halt};
 use ordeal_nemesis::process::UnexpectedExit;
-use ordeal_nemesis::process::internal::Ending;
+use ordeal_nemesis::process::internal::{Ending, Irregularity};
 use ordeal_workloads::WorkloadName;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -106,6 +106,12 @@ pub(crate) struct RunRecord {
     /// lost data may explain it, so it does not count.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) has_void_audit: bool,
+    /// That finding, so that a later version can reconsider it. Older versions did not store it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) void_audit: Option<Finding>,
+    /// The stops and kills at which a node ended in an irregular way, in order of time.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) requested_exits: Vec<RequestedExit>,
     /// Measurements of whether the harness and the nodes got enough CPU time.
     #[serde(rename = "burden")]
     pub(crate) machine_load: MachineLoad,
@@ -242,6 +248,16 @@ impl Transition {
         };
         is_orderly && exit.panic.is_none()
     }
+}
+
+/// An exit that the harness requested, and that was irregular without being a crash.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct RequestedExit {
+    pub(crate) time: Time,
+    pub(crate) node: ordeal_nemesis::Node,
+    pub(crate) irregularity: Irregularity,
+    /// The line of the node's output that shows it, or else its exit status.
+    pub(crate) detail: String,
 }
 
 /// A node's last status report and the end of its log, which describe a node that did not recover.

@@ -137,10 +137,11 @@ impl Audit {
         }
 
         // If the plan can destroy data, even a correct node may break the auditor's invariants. The
-        // finding is then discarded, and the record only notes whether it was a violation.
+        // finding is then stored apart, where no check takes it for the result.
         let mut audited = Task::end(self.auditor).await?;
         let void = audited.take_if(|_| !is_auditable(plan));
-        record.has_void_audit = void.is_some_and(|finding| finding.validity == Validity::Invalid);
+        record.void_audit = void.filter(|finding| finding.validity == Validity::Invalid);
+        record.has_void_audit = record.void_audit.is_some();
 
         let findings = checked.into_iter().chain(audited);
         record.trace = findings.max_by_key(|finding| finding.validity);

@@ -18,10 +18,12 @@ use super::setting::{RunSetting, Watchers};
 use super::tasks::Tasks;
 use crate::checks::{Circumstances, Symptom};
 use crate::config::version;
-use crate::evidence::NodeExit;
+use crate::evidence::{NodeExit, RequestedExit};
 use crate::finding::facts::ActiveFaults;
 use crate::plan::Plan;
+use crate::time::clock::{RunClock, nanos};
 use administration::Administration;
+use ordeal_checker::history::Time;
 use ordeal_nemesis::Node;
 use ordeal_nemesis::backend::{Admin, FaultBackends};
 use ordeal_nemesis::clock::Clocks;
@@ -179,6 +181,17 @@ impl DeployedCluster {
     /// See [`Deployment::denials`].
     pub(super) fn denials(&self) -> Vec<Denial> {
         self.deployment.denials()
+    }
+
+    /// Returns the requested exits so far that were irregular, with their times on `clock`.
+    pub(super) fn requested_exits(&self, clock: RunClock) -> Vec<RequestedExit> {
+        let exits = self.deployment.irregular_exits().into_iter();
+        Vec::from_iter(exits.map(|exit| RequestedExit {
+            time: Time(clock.now().0.saturating_sub(nanos(exit.at.elapsed()))),
+            node: exit.node,
+            irregularity: exit.irregularity,
+            detail: exit.detail,
+        }))
     }
 
     /// Returns the unexpected node exits so far.

@@ -5,6 +5,7 @@ use ordeal_nemesis::clock::Clocks;
 use ordeal_nemesis::disk::{DiskError, Disks};
 use ordeal_nemesis::internal::{CustomStep, Denial};
 use ordeal_nemesis::network::Network;
+use ordeal_nemesis::process::internal::IrregularExit;
 use ordeal_nemesis::process::{Lifecycle, UnexpectedExit};
 use std::net::Ipv4Addr;
 use std::sync::Arc;
@@ -38,6 +39,11 @@ pub trait Deployment: Send {
 
     /// Returns the socket calls that the network has refused although Linux allows them.
     fn denials(&self) -> Vec<Denial> {
+        Vec::new()
+    }
+
+    /// Returns the requested exits that were irregular, without being unexpected.
+    fn irregular_exits(&self) -> Vec<IrregularExit> {
         Vec::new()
     }
 

@@ -40,6 +40,10 @@ impl EventStream {
         }
     }
 
+    pub(super) fn clock(&self) -> RunClock {
+        self.clock
+    }
+
     /// Timestamps an event of `node`, and passes it to all subscribers.
     pub(super) fn publish(&self, node: Node, kind: NodeEventKind) {
         self.publish_earlier(&self.stamp(node, kind));

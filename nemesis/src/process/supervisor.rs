@@ -24,7 +24,9 @@ use std::{
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process_group, waitid};
 
 use super::{
-    NodeCommand, Prepare, ProcessError, SpawnOptions, State, UnexpectedExit, log,
+    NodeCommand, Prepare, ProcessError, SpawnOptions, State, UnexpectedExit,
+    irregular::IrregularExit,
+    log,
     memory::{MemoryLimits, ProgramLimits},
     throttle::Throttle,
 };
@@ -60,6 +62,8 @@ pub(super) struct Supervisor {
     /// The memory limit of each executable, kept across restarts until the limit is lifted. Lock it
     /// after `state`.
     pub(super) program_limits: Mutex<ProgramLimits>,
+    /// The requested exits that were irregular. Lock it after `state`.
+    irregular_exits: Mutex<Vec<IrregularExit>>,
 }
 
 /// The internal form of [`State`].
@@ -133,7 +137,13 @@ impl Supervisor {
             changed: Condvar::new(),
             throttle: Mutex::default(),
             program_limits: Mutex::default(),
+            irregular_exits: Mutex::default(),
         }
+    }
+
+    pub(super) fn irregular_exits(&self) -> MutexGuard<'_, Vec<IrregularExit>> {
+        let exits = self.irregular_exits.lock();
+        exits.unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(super) fn state(&self) -> State {

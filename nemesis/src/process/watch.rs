@@ -21,6 +21,7 @@ use super::{
     ProcessError, UnexpectedExit,
     daemon::Daemon,
     ending::WHILE_CRASHING,
+    irregular::{IrregularExit, Irregularity},
     log,
     supervisor::{ExitRequest, LiveProcess, ProcessState, SIGNAL_DEADLINE, Supervisor},
 };
@@ -121,9 +122,43 @@ impl Supervisor {
         // report.
         if let Some(exit) = &exit {
             (self.on_exit)(exit.clone());
+        } else if let Some(from) = *log_at_stop {
+            self.note_stop(from, daemonized.then_some(ended));
+        } else {
+            self.note_kill(*log_from);
         }
         *state = exit.map_or(ProcessState::Ended(pid, ended), ProcessState::Died);
         self.changed.notify_all();
+    }
+
+    /// Records what was irregular about a requested stop, whose output starts at the byte offset
+    /// `log_from`. `starter` is the status of the command that started a detached server.
+    fn note_stop(&self, log_from: u64, starter: Option<ExitStatus>) {
+        if let Some(status) = starter {
+            self.note(Irregularity::DetachedServer, status.to_string());
+        }
+        for line in log::tail(&self.command.log, log_from) {
+            if let Some(irregularity) = Irregularity::reported_in(&line) {
+                self.note(irregularity, line);
+            }
+        }
+    }
+
+    /// Records a defect that a killed node has reported after the byte offset `log_from`.
+    fn note_kill(&self, log_from: u64) {
+        if log::reports_defect(&self.command.log, log_from) {
+            let report = log::panic(&self.command.log, log_from);
+            self.note(Irregularity::SurvivedReport, report.unwrap_or_default());
+        }
+    }
+
+    fn note(&self, irregularity: Irregularity, detail: String) {
+        self.irregular_exits().push(IrregularExit {
+            node: self.node,
+            at: Instant::now(),
+            irregularity,
+            detail,
+        });
     }
 
     /// Waits until the root process has exited, and reaps the node's orphans in the meantime.

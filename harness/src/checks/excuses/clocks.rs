@@ -7,8 +7,9 @@ use super::expected_exits::{
     AFTER_HEAL, has_given_up, node_that_reported_error, process_of, with_injection,
 };
 use super::too_little_time::is_within_bound;
-use super::{Circumstances, Ground, crashes};
+use super::{Circumstances, Excuse, Ground, crashes};
 use crate::checks::symptom::Symptom;
+use crate::finding::facts::Effect::{Excused, Undecided};
 use crate::finding::facts::{ClockCause, ClockDoubt};
 use crate::timeline::{Fault, Interval, Process, later};
 use ordeal_checker::history::Time;
@@ -19,8 +20,70 @@ use std::time::Duration;
 /// watchdog, such as MongoDB's of 60 s, must have time to fire.
 const AFTER_BACKWARD_STEP: Duration = Duration::from_secs(120);
 
+pub(super) const PRINCIPLE: &str = "A clock fault can delay or confuse a correct process";
+
+pub(super) const EXCUSES: &[Excuse] = &[
+    Excuse {
+        name: "stall_after_backward_step",
+        effect: Excused,
+        manual: [
+            "A stall that began before a clock had made up for the backward step of a heal, and \
+             ended within the recovery bound after that. Or a lack of service that ended when \
+             ordeal restarted the processes with that clock",
+            "If it, or its episode, begins within 120 s of that heal",
+            "A correct process oversleeps by the size of the step",
+        ],
+        applies: stall_after_backward_step,
+    },
+    Excuse {
+        name: "late_stall_after_backward_step",
+        effect: Undecided,
+        manual: [
+            "A stall or a lack of service that `stall_after_backward_step` would excuse if it had \
+             begun earlier",
+            "From 120 s after the heal until the clock has made up for the step",
+            "A restart also ends a real hang, which is by then as likely",
+        ],
+        applies: late_stall_after_backward_step,
+    },
+    Excuse {
+        name: "untranslated_clock",
+        effect: Undecided,
+        manual: [
+            "An exit of a process that has used a time interface which a clock fault does not \
+             reach, an error in its node's log, a failed test command there, or any lack of \
+             service",
+            "From the fault until 10 s after its heal, or for as long as \
+             `abort_after_backward_step` holds",
+            "It saw two wall clocks, which no real machine has",
+        ],
+        applies: untranslated_clock,
+    },
+    Excuse {
+        name: "abort_after_backward_step",
+        effect: Undecided,
+        manual: [
+            "An exit or abort of a process that was in a wall-clock wait when a heal stepped its \
+             clock back, and errors in the log of a node that has crashed",
+            "Until the clock has made up for the step, but at most 120 s",
+            "The longer wait can set off a correct watchdog",
+        ],
+        applies: abort_after_backward_step,
+    },
+    Excuse {
+        name: "after_undecided_crash",
+        effect: Undecided,
+        manual: [
+            "A missed recovery, if there were crashes, and all of them are undecided",
+            "After the last heal",
+            "A node that has crashed cannot serve",
+        ],
+        applies: after_undecided_crash,
+    },
+];
+
 /// Applies to a stall that oversleeping can explain, and that began soon after the backward step.
-pub(super) fn stall_after_backward_step(
+fn stall_after_backward_step(
     symptom: Symptom<'_>,
     circumstances: Circumstances<'_>,
 ) -> Option<Ground> {
@@ -32,7 +95,7 @@ pub(super) fn stall_after_backward_step(
 
 /// Applies to any other stall that oversleeping can explain. So long after the step, a real hang is
 /// just as likely.
-pub(super) fn late_stall_after_backward_step(
+fn late_stall_after_backward_step(
     symptom: Symptom<'_>,
     circumstances: Circumstances<'_>,
 ) -> Option<Ground> {
@@ -79,10 +142,7 @@ fn backward_steps(
 
 /// Applies if a process used a time interface that a clock fault cannot skew. That process saw both
 /// the skewed and the real time, which cannot happen on a real machine.
-pub(super) fn untranslated_clock(
-    symptom: Symptom<'_>,
-    circumstances: Circumstances<'_>,
-) -> Option<Ground> {
+fn untranslated_clock(symptom: Symptom<'_>, circumstances: Circumstances<'_>) -> Option<Ground> {
     let time = symptom.time()?;
     for fault in circumstances.faults {
         let Some(held) = fault.held else { continue };
@@ -111,7 +171,7 @@ pub(super) fn untranslated_clock(
 
 /// Applies to a process that ended itself while it overslept. A correct watchdog may take such a
 /// long wait for a hang.
-pub(super) fn abort_after_backward_step(
+fn abort_after_backward_step(
     symptom: Symptom<'_>,
     circumstances: Circumstances<'_>,
 ) -> Option<Ground> {
@@ -151,10 +211,7 @@ fn has_crashed(node: Node, circumstances: Circumstances<'_>) -> bool {
 }
 
 /// Applies to a missed recovery if nodes crashed, and every one of those crashes is undecided.
-pub(super) fn after_undecided_crash(
-    symptom: Symptom<'_>,
-    circumstances: Circumstances<'_>,
-) -> Option<Ground> {
+fn after_undecided_crash(symptom: Symptom<'_>, circumstances: Circumstances<'_>) -> Option<Ground> {
     if !symptom.is_missed_recovery() {
         return None;
     }

@@ -3,15 +3,16 @@
 //! Example: a write of n1 fails with EIO at 5 s, and n1 aborts at 5.1 s. Giving up is a correct
 //! response to a bad disk. A segmentation fault is not, and neither is an abort a minute later.
 
-use super::{Circumstances, Ground};
+use super::{Circumstances, Excuse, Ground};
 use crate::checks::symptom::Symptom;
+use crate::finding::facts::Effect::Excused;
 use crate::finding::facts::{AssertionType, NodeEventKind};
 use crate::timeline::{Fault, Interval, NodeExit, Process};
 use ordeal_checker::history::Time;
 use ordeal_nemesis::Node;
 use ordeal_nemesis::internal::{ActionSpec, FaultKind, FaultSpec};
 use ordeal_nemesis::process::UnexpectedExit;
-use ordeal_nemesis::process::internal::Ending;
+use ordeal_nemesis::process::internal::{Ending, Irregularity};
 use std::time::Duration;
 
 /// The texts of the errors that disk faults inject: EIO in glibc and Go, EIO in musl, and ENOSPC.
@@ -24,9 +25,126 @@ pub(super) const AFTER_HEAL: Duration = Duration::from_secs(10);
 /// random schedules.
 const TIGHT_HEADROOM_MB: u32 = 1;
 
+pub(super) const PRINCIPLE: &str = "A correct process may end";
+
+pub(super) const EXCUSES: &[Excuse] = &[
+    Excuse {
+        name: "membership_change",
+        effect: Excused,
+        manual: [
+            "An orderly exit of a node that is leaving or joining, if the target has a `join` \
+             command. A panic, a failed assertion, a memory error or a signal is not orderly",
+            "Until the node responds as a member. If its removal was void, it may still exit with \
+             0, once",
+            "Servers exit when they are removed, or when they cannot join yet",
+        ],
+        applies: membership_change,
+    },
+    Excuse {
+        name: "requested_restart",
+        effect: Excused,
+        manual: [
+            "An exit or abort of a process that has printed a line that matches `logs.restart`",
+            "For that process",
+            "Its service manager would restart it, and so does ordeal",
+        ],
+        applies: requested_restart,
+    },
+    Excuse {
+        name: "disk_fault",
+        effect: Excused,
+        manual: [
+            "An exit or abort of a process that has met a disk error, a corrupt read or a damaged \
+             file. Also an error in its node's log, or a failed test command there",
+            "From the fault until 10 s after its heal",
+            "Giving up is a correct response to a bad disk",
+        ],
+        applies: disk_fault,
+    },
+    Excuse {
+        name: "memory_limit",
+        effect: Excused,
+        manual: [
+            "An exit, an abort, an error in the log or a failed test command of a node under a \
+             memory limit. With a headroom of at most 1 MiB, also a segmentation fault. With \
+             more, only an exit whose output reports a lack of memory",
+            "From the fault until 10 s after its heal",
+            "Few programs survive a failed allocation, and some do not check for one",
+        ],
+        applies: memory_limit,
+    },
+    Excuse {
+        name: "asserted_disk_error",
+        effect: Excused,
+        manual: [
+            "An `unreachable` assertion of a node that has met a disk error, if its message or \
+             its details quote that error",
+            "From the fault until 10 s after its heal",
+            "A system that is otherwise tested without disk errors marks their handling this way",
+        ],
+        applies: asserted_disk_error,
+    },
+    Excuse {
+        name: "declared_fault",
+        effect: Excused,
+        manual: [
+            "Any exit, an error in the log or a failed test command of a node under a custom \
+             fault with `stops_node`",
+            "From the fault until 10 s after its heal",
+            "The target has declared that effect",
+        ],
+        applies: declared_fault,
+    },
+    Excuse {
+        name: "declared_stop_code",
+        effect: Excused,
+        manual: [
+            "An exit with one of the target's `stop_codes`, without a report of a panic, a failed \
+             assertion or a memory error",
+            "At a stop that ordeal has requested",
+            "The target has declared that code to be orderly",
+        ],
+        applies: declared_stop_code,
+    },
+    Excuse {
+        name: "stopped_sidecar",
+        effect: Excused,
+        manual: [
+            "An exit of a sidecar with an error code, but not by a crash signal such as SIGSEGV \
+             or SIGABRT",
+            "At a stop that ordeal has requested",
+            "A sidecar may fail once its server is gone",
+        ],
+        applies: stopped_sidecar,
+    },
+    Excuse {
+        name: "detached_server",
+        effect: Excused,
+        manual: [
+            "The exit of a server that has detached itself, unless it dies of a crash signal. \
+             Only Linux 6.15 and later report that signal, so keep servers in the foreground",
+            "At a stop that ordeal has requested",
+            "Only the exit code of the command that started it is known",
+        ],
+        applies: detached_server,
+    },
+    Excuse {
+        name: "survived_report",
+        effect: Excused,
+        manual: [
+            "A report of a panic, a failed assertion or a memory error in the log of a node that \
+             ran on until it was killed. It counts if it matches `logs.fail`, or if it ends the \
+             log and was written in the node's last second",
+            "At a kill",
+            "The report may be that of one thread or of a child process",
+        ],
+        applies: survived_report,
+    },
+];
+
 /// Applies to the orderly exit of a node that was leaving or joining the cluster. A node whose
 /// requested removal did not happen may only exit with code 0.
-pub(super) fn membership_change(symptom: Symptom<'_>, _: Circumstances<'_>) -> Option<Ground> {
+fn membership_change(symptom: Symptom<'_>, _: Circumstances<'_>) -> Option<Ground> {
     let Symptom::Exit(exit) = symptom else {
         return None;
     };
@@ -35,7 +153,7 @@ pub(super) fn membership_change(symptom: Symptom<'_>, _: Circumstances<'_>) -> O
 }
 
 /// Applies to a process that ended itself after it had requested a restart in its log.
-pub(super) fn requested_restart(symptom: Symptom<'_>, _: Circumstances<'_>) -> Option<Ground> {
+fn requested_restart(symptom: Symptom<'_>, _: Circumstances<'_>) -> Option<Ground> {
     let Symptom::Exit(exit) = symptom else {
         return None;
     };
@@ -43,7 +161,7 @@ pub(super) fn requested_restart(symptom: Symptom<'_>, _: Circumstances<'_>) -> O
 }
 
 /// Applies to a node that gave up after a disk error or after damage to its files.
-pub(super) fn disk_fault(symptom: Symptom<'_>, circumstances: Circumstances<'_>) -> Option<Ground> {
+fn disk_fault(symptom: Symptom<'_>, circumstances: Circumstances<'_>) -> Option<Ground> {
     explaining_fault(
         &[FaultKind::Disk, FaultKind::Damage],
         symptom,
@@ -52,26 +170,17 @@ pub(super) fn disk_fault(symptom: Symptom<'_>, circumstances: Circumstances<'_>)
 }
 
 /// Applies to a node that gave up under a memory limit.
-pub(super) fn memory_limit(
-    symptom: Symptom<'_>,
-    circumstances: Circumstances<'_>,
-) -> Option<Ground> {
+fn memory_limit(symptom: Symptom<'_>, circumstances: Circumstances<'_>) -> Option<Ground> {
     explaining_fault(&[FaultKind::Memory], symptom, circumstances)
 }
 
 /// Applies to a node that failed under a custom fault which the target declares to stop nodes.
-pub(super) fn declared_fault(
-    symptom: Symptom<'_>,
-    circumstances: Circumstances<'_>,
-) -> Option<Ground> {
+fn declared_fault(symptom: Symptom<'_>, circumstances: Circumstances<'_>) -> Option<Ground> {
     explaining_fault(&[FaultKind::Custom], symptom, circumstances)
 }
 
 /// Applies to an `unreachable` assertion that only reports the error of a disk fault.
-pub(super) fn asserted_disk_error(
-    symptom: Symptom<'_>,
-    circumstances: Circumstances<'_>,
-) -> Option<Ground> {
+fn asserted_disk_error(symptom: Symptom<'_>, circumstances: Circumstances<'_>) -> Option<Ground> {
     let Symptom::Report(event) = symptom else {
         return None;
     };
@@ -92,6 +201,33 @@ pub(super) fn asserted_disk_error(
             && is_recent(fault, event.time)
     })?;
     Some(Ground::Fault(fault.reference()))
+}
+
+/// Applies to a server that ended with one of its `stop_codes` when it was stopped.
+fn declared_stop_code(symptom: Symptom<'_>, _: Circumstances<'_>) -> Option<Ground> {
+    requested_exit(symptom, Irregularity::DeclaredStopCode)
+}
+
+/// Applies to a sidecar that failed while its node was being stopped.
+fn stopped_sidecar(symptom: Symptom<'_>, _: Circumstances<'_>) -> Option<Ground> {
+    requested_exit(symptom, Irregularity::StoppedSidecar)
+}
+
+/// Applies to a server that was stopped after it had detached itself.
+fn detached_server(symptom: Symptom<'_>, _: Circumstances<'_>) -> Option<Ground> {
+    requested_exit(symptom, Irregularity::DetachedServer)
+}
+
+/// Applies to a node that reported a defect, and ran on until it was killed.
+fn survived_report(symptom: Symptom<'_>, _: Circumstances<'_>) -> Option<Ground> {
+    requested_exit(symptom, Irregularity::SurvivedReport)
+}
+
+/// Matches a requested exit with this `irregularity`. The process backend tells those from crashes,
+/// because only it sees the node's output and status at that moment.
+fn requested_exit(symptom: Symptom<'_>, irregularity: Irregularity) -> Option<Ground> {
+    matches!(symptom, Symptom::RequestedExit(exit) if exit.irregularity == irregularity)
+        .then_some(Ground::Plain)
 }
 
 /// Returns a fault of these `classes` that the failed node had met shortly before `symptom`, and

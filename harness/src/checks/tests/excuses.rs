@@ -1,7 +1,7 @@
 //! Tests that each excuse has a run that needs it, and a similar run that it does not cover.
 
 use super::*;
-use crate::checks::{EXCUSES, can_cause};
+use crate::checks::can_cause;
 use crate::evidence::CpuTime;
 use crate::finding::facts::{Convergence, Effect, MemberDoubt};
 use ordeal_nemesis::internal::{Denial, EpisodeRecord, Outage, SocketInterface};
@@ -163,14 +163,11 @@ const EXAMPLES: &[(&str, u8, Example)] = &[
         });
     }),
     ("starved_convergence", 1, |run, is_covered| {
-        run.own.as_mut().unwrap()[1].validity = Validity::Invalid;
-        wait_for_cpu(run, 12_000, 99);
-        run.record().convergence = Some(Convergence {
-            elapsed_ms: 5000,
-            differing_reads: is_covered.into(),
-            unanswered_reads: None,
-            is_cut_short: false,
-        });
+        starve_convergence(run, 0);
+        run.record().convergence.as_mut().unwrap().differing_reads = is_covered.into();
+    }),
+    ("starved_convergence", 1, |run, is_covered| {
+        starve_convergence(run, pick(is_covered, 0, 1));
     }),
     ("overloaded_machine", 3, |run, is_covered| {
         run.expect("failed");
@@ -201,6 +198,41 @@ const EXAMPLES: &[(&str, u8, Example)] = &[
             interface: SocketInterface::Multicast,
         }));
     }),
+    ("denied_calls", 1, |run, is_covered| {
+        deny(run, 2);
+        let finding = &mut run.own.as_mut().unwrap()[0];
+        finding.validity = Validity::Invalid;
+        let kind = pick(is_covered, "stale_read", "duplicate");
+        finding.anomalies = vec![Anomaly::new(kind, &"")];
+    }),
+    ("denied_calls", 3, |run, is_covered| {
+        deny(run, 2);
+        let error = pick(
+            is_covered,
+            "join group: no such device",
+            "index out of range",
+        );
+        let panic = format!("panic: {error}");
+        let keys = json!({ "panic": panic });
+        exit(run, 3000, "exit status: 2", keys);
+        run.record().deaths[0].process.log_tail = vec![panic, "goroutine 1 [running]:".into()];
+    }),
+    ("denied_calls", 3, |run, is_covered| {
+        deny(run, pick(is_covered, 2, 3));
+        exit(run, 3000, "exit status: 1", json!({}));
+    }),
+    ("declared_stop_code", 3, |run, is_covered| {
+        stop(run, "declared_stop_code", is_covered);
+    }),
+    ("stopped_sidecar", 3, |run, is_covered| {
+        stop(run, "stopped_sidecar", is_covered);
+    }),
+    ("detached_server", 3, |run, is_covered| {
+        stop(run, "detached_server", is_covered);
+    }),
+    ("survived_report", 3, |run, is_covered| {
+        stop(run, "survived_report", is_covered);
+    }),
 ];
 
 const ABORT: &str = "signal: 6 (SIGABRT)";
@@ -216,6 +248,40 @@ fn exit(run: &mut Run, ms: u64, status: &str, mut keys: Value) {
         json!({ "time": ms * MS, "node": "n2", "pid": 7, "status": status, "log_tail": [] });
     (keys.as_object_mut().unwrap()).extend(common.as_object().unwrap().clone());
     run.record().deaths.push(parse(keys));
+}
+
+/// Ends n2 at a requested stop with this `irregularity`, or else by a crash.
+fn stop(run: &mut Run, irregularity: &str, is_covered: bool) {
+    if is_covered {
+        let exit = json!({ "time": 0, "node": "n2", "irregularity": irregularity, "detail": "" });
+        run.record().requested_exits.push(parse(exit));
+    } else {
+        exit(run, 3000, SEGFAULT, json!({}));
+    }
+}
+
+/// Records that the sandbox has refused a multicast of the node with this `number`.
+fn deny(run: &mut Run, number: u16) {
+    run.record().denials.push(Denial {
+        node: Node(number),
+        interface: SocketInterface::Multicast,
+    });
+}
+
+/// Starves the nodes before the final reads, which show one possible lag and `certain` violations.
+fn starve_convergence(run: &mut Run, certain: u8) {
+    let finding = &mut run.own.as_mut().unwrap()[1];
+    finding.validity = Validity::Invalid;
+    let facts = json!({ "certain": certain, "possible_lag": 1 });
+    finding.details = ordeal_checker::finding::Details::new(&facts);
+
+    wait_for_cpu(run, 12_000, 99);
+    run.record().convergence = Some(Convergence {
+        elapsed_ms: 5000,
+        differing_reads: 1,
+        unanswered_reads: None,
+        is_cut_short: false,
+    });
 }
 
 /// The details with which NATS reports a failed fsync.
@@ -292,7 +358,7 @@ fn judge(excuse: &str, example: Example, is_covered: bool) -> (u8, bool) {
 
 #[test]
 fn each_excuse_covers_its_run_and_not_the_similar_one() {
-    for excuse in EXCUSES {
+    for excuse in crate::checks::excuses::all() {
         let name = excuse.name;
         let examples = Vec::from_iter(EXAMPLES.iter().filter(|example| example.0 == name));
         assert!(!examples.is_empty(), "no run needs {name}; delete it");

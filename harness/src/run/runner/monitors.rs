@@ -47,6 +47,7 @@ impl Monitors {
         record.machine_load = self.load_monitor.stop().await?;
         record.facts.extend(deployed.irregularity());
         record.denials = deployed.denials();
+        record.requested_exits = deployed.requested_exits(self.stream.clock());
         record.facts.extend(cluster.stepped_back.fact());
         record.has_snapshot_transfer = cluster.snapshots.has_any_node_received();
         let disks = deployed.disks.as_ref();

@@ -27,6 +27,7 @@ use ordeal_nemesis::internal::{
     Denial, Localhost, Mark, Relay, create_routing_relay, route_localhost,
 };
 use ordeal_nemesis::network::{Backend, Network};
+use ordeal_nemesis::process::internal::IrregularExit;
 use ordeal_nemesis::process::{NodeCommand, Processes, SpawnOptions, UnexpectedExit};
 use ordeal_nemesis::sandbox::Sandbox;
 use ordeal_workloads::seed;
@@ -253,6 +254,10 @@ impl Deployment for LocalMachines {
             .as_deref()
             .map(Relay::denials)
             .unwrap_or_default()
+    }
+
+    fn irregular_exits(&self) -> Vec<IrregularExit> {
+        self.processes.irregular_exits()
     }
 
     /// Stops all nodes concurrently, killing any that do not stop gracefully. Then removes the

@@ -9,7 +9,7 @@ use nix::sys::signalfd::{SfdFlags, SignalFd};
 use nix::sys::wait::WaitStatus;
 use nix::unistd::Pid;
 use ordeal_nemesis::internal::spawn_unblocked;
-use ordeal_nemesis::process::internal::Ending;
+use ordeal_nemesis::process::internal::{Ending, Irregularity};
 use std::io;
 use std::process::ExitCode;
 
@@ -38,6 +38,8 @@ pub(super) fn supervise(launch: &Launch, attempts: Option<Attempts>) -> io::Resu
     // The exit code of the first process that crashed while the node was stopping.
     let mut crash_code = None;
     let mut is_stopping = false;
+    // Whether a signal began the stop, and not the exit of a process.
+    let mut was_requested = false;
     loop {
         let timeout = after_start
             .as_ref()
@@ -45,6 +47,7 @@ pub(super) fn supervise(launch: &Launch, attempts: Option<Attempts>) -> io::Resu
         let signal = next_signal(&signals, timeout)?;
         if signal.is_some_and(|signal| signal != Signal::SIGCHLD) && !is_stopping {
             is_stopping = true;
+            was_requested = true;
             // The main process may need its sidecars in order to shut down.
             signal_all(&running[..1], stop_signal);
         }
@@ -69,6 +72,10 @@ pub(super) fn supervise(launch: &Launch, attempts: Option<Attempts>) -> io::Resu
             } else if Ending::Code(exit_code(status).into()).is_crash_signal() {
                 report_unexpected_exit(launch, name, status);
                 crash_code = crash_code.or(Some(exit_code(status)));
+            } else if let WaitStatus::Exited(_, sidecar_code @ 1..128) = status
+                && was_requested
+            {
+                println!("{}", Irregularity::sidecar_line(name, sidecar_code));
             }
         }
 
@@ -99,10 +106,14 @@ fn main_stop_signal(launch: &Launch) -> io::Result<Signal> {
     }
 }
 
-/// Maps the wait status of a process to the launcher's exit code. A graceful stop is 0.
+/// Maps the wait status of a process to the launcher's exit code. A graceful stop is 0. That
+/// hides a declared code, so this prints it.
 fn exit_code_after_stop(launch: &Launch, status: WaitStatus, stop_signal: Signal) -> u8 {
     match status {
-        WaitStatus::Exited(_, code) if launch.stop_codes.contains(&code) => 0,
+        WaitStatus::Exited(_, code) if code != 0 && launch.stop_codes.contains(&code) => {
+            println!("{}", Irregularity::stop_code_line(code));
+            0
+        }
         WaitStatus::Signaled(_, signal, _) if signal == stop_signal => 0,
         status => exit_code(status),
     }
