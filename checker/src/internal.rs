@@ -10,6 +10,7 @@ use crate::linearizability::facts::Location;
 use crate::linearizability::{Linearizability, OperationSummary, cycle_in, explanation};
 use crate::model::Model;
 use crate::protocol::invariant::{Invariant, Scope};
+pub use crate::protocol::naming::named_by_sources;
 pub use crate::render::cycle::CycleStep;
 use crate::render::cycle::{dependency_steps, steps};
 

@@ -145,6 +145,8 @@ pub(crate) fn verdict(name: &str, input: &Input<'_>) -> Result<Verdict, Failure>
         limit: timeline.ending.limit,
         sufficient_limit: sufficient_limit::estimate(input.run),
         episode: None,
+        episodes: Vec::new(),
+        live_violation: timeline.ending.live_violation.clone(),
         interrupted: timeline.ending.interrupted.clone(),
         signal: timeline.ending.signal,
         lost_files: Vec::new(),
@@ -164,7 +166,7 @@ pub(crate) fn verdict(name: &str, input: &Input<'_>) -> Result<Verdict, Failure>
     verdict.excuses = ruling::applied_excuses(&rulings);
     attach_witnesses(&mut verdict, input)?;
     verdict.groups = groups(&verdict, input.run, input.history, Some(input.workload))?;
-    verdict.episode = episodes::culprit(&verdict, timeline);
+    episodes::name_episodes(&mut verdict, timeline);
     Ok(verdict)
 }
 

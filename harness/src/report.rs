@@ -33,6 +33,8 @@ mod logs;
 mod markdown;
 mod member_logs;
 mod messages;
+mod next_step;
+mod opening;
 mod operation;
 mod operation_diagram;
 mod outcomes;
@@ -163,6 +165,10 @@ pub(crate) struct RunView<'a> {
     pub(crate) names: &'a NodeNames,
     /// The nodes' output, which is read only where it is shown.
     pub(crate) logs: &'a NodeLogs,
+    /// The number of nodes, without spares.
+    pub(crate) node_count: usize,
+    /// The options of the target, each as `name=value`.
+    pub(crate) options: &'a [String],
     /// The contents of `plan.toml`.
     pub(crate) plan: &'a str,
     /// Name-value pairs that describe the environment (versions, kernel, backends), in display

@@ -32,7 +32,7 @@ pub(crate) use step::EndedStep;
 use crate::config::span::Span;
 use crate::evidence::Evidence;
 use crate::finding::facts::{
-    Closing, Convergence, DiskUse, LostFiles, NodeEvent, Overload, OwnCommands,
+    Closing, Convergence, DiskUse, LiveViolation, LostFiles, NodeEvent, Overload, OwnCommands,
 };
 use crate::plan::Plan;
 use crate::target::build::Build;
@@ -114,6 +114,8 @@ pub(crate) struct Timeline {
 pub(crate) struct Ending {
     /// The reason for an early stop, such as a violation or a signal.
     pub(crate) interrupted: Option<String>,
+    /// The violation that stopped the run, if one did and the run has recorded it.
+    pub(crate) live_violation: Option<LiveViolation>,
     /// The number of the signal that interrupted the run, in any phase.
     pub(crate) signal: Option<u8>,
     /// The value of `--limit`, if it left no time for a part of the plan.
@@ -163,6 +165,7 @@ impl Timeline {
             phases: record.phases,
             ending: Ending {
                 interrupted: record.interrupted.clone(),
+                live_violation: record.live_violation.clone(),
                 signal: record.signal,
                 limit: record.limit,
                 is_time_up: record.is_time_up,
@@ -248,6 +251,14 @@ impl Timeline {
     pub(crate) fn episode_at(&self, time: Time) -> Option<&PlayedEpisode> {
         let begun = self.episodes.iter().rfind(|it| it.during.start <= time);
         begun.or(self.episodes.first())
+    }
+
+    /// Returns the episodes that were the latest at some time in `interval`.
+    pub(crate) fn episodes_during(&self, interval: Interval) -> &[PlayedEpisode] {
+        let begun_by = |time| self.episodes.partition_point(|it| it.during.start <= time);
+        let first = begun_by(interval.start).saturating_sub(1);
+        let last = begun_by(interval.last()).saturating_sub(1);
+        self.episodes.get(first..=last).unwrap_or_default()
     }
 
     /// Returns the reason why the episodes ended early, if they did.

@@ -11,7 +11,8 @@ use crate::config::version;
 use crate::finding::axis::Axis;
 use crate::finding::check::Check;
 use crate::finding::facts::{
-    AppliedExcuse, Convergence, EpisodeRef, Group, Hint, LostFiles, Outcomes, OwnCommands, TraceGap,
+    AppliedExcuse, Convergence, EpisodeRef, Group, Hint, LiveViolation, LostFiles, Outcomes,
+    OwnCommands, TraceGap,
 };
 use crate::finding::facts::{CutShort, Cutoff, Share, Unreached};
 use crate::finding::known::KnownEntry;
@@ -100,9 +101,15 @@ pub(crate) struct Verdict {
     /// An estimate of the limit that has time for the whole plan, if `limit` had not.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) sufficient_limit: Option<Span>,
-    /// The episode in which the violation happened, if the run has both.
+    /// The episode in which the violation most likely came about, if the run has both.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) episode: Option<EpisodeRef>,
+    /// All episodes in which it may have come about. Older versions stored only `episode`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) episodes: Vec<EpisodeRef>,
+    /// The violation that stopped the run, if one did. Reports may start with another one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) live_violation: Option<LiveViolation>,
     /// The reason why the run stopped early, if it did.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) interrupted: Option<String>,
@@ -294,6 +301,15 @@ impl Verdict {
             hints: names.apply(&self.hints),
             interrupted: self.interrupted.as_ref().map(|reason| names.rename(reason)),
             ..self.clone()
+        }
+    }
+
+    /// Returns the episodes in which the violation may have come about.
+    pub(crate) fn suspect_episodes(&self) -> &[EpisodeRef] {
+        if self.episodes.is_empty() {
+            self.episode.as_slice()
+        } else {
+            &self.episodes
         }
     }
 

@@ -7,6 +7,7 @@ use std::ops::Bound::{Excluded, Unbounded};
 
 use super::breach::{Breach, TermRange};
 use super::claims::{At, Claim, Claims};
+use super::divergence::LastMatch;
 use super::log::{StoredEntry, Terms};
 use super::report::Fact;
 use super::value::{Digest, EntryId, Index, Term};
@@ -60,6 +61,8 @@ pub(super) struct Agreement {
     committed: Claims,
     applied: Claims,
     states: Claims,
+    /// For each member, the last state that another one has reported too.
+    last_matches: BTreeMap<u32, LastMatch>,
     /// The skipped ranges, by their first index.
     skips: BTreeMap<Index, Skip>,
 }
@@ -315,8 +318,21 @@ impl Agreement {
         let value = Some(state);
         if let Some(first) = self.states.add(index, Claim { value, at }) {
             let other = self.name(first.at).to_owned();
-            let breach = Breach::new(Fact::StateDiffers { index, other }, at, term);
-            self.breaches.push(breach.proven_by([first.at]));
+            let mut breach = Breach::new(Fact::StateDiffers { index, other }, at, term);
+            breach.last_match = self.last_matches.get(&at.member).copied();
+            let agreed_at = breach.last_match.map(|last| last.at);
+            self.breaches
+                .push(breach.proven_by([first.at].into_iter().chain(agreed_at)));
+        } else if let Some(first) = self.states.get(index)
+            && first.at.member != at.member
+        {
+            for at in [first.at, at] {
+                let matched = LastMatch { index, at };
+                let last = self.last_matches.entry(at.member).or_insert(matched);
+                if last.at < at {
+                    *last = matched;
+                }
+            }
         }
     }
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::claims::At;
+use super::divergence::LastMatch;
 use super::invariant::{Invariant, Scope};
 use super::log::Terms;
 use super::report::{Fact, LogView};
@@ -49,6 +50,8 @@ pub(super) struct Breach {
     pub(super) log: Option<Terms>,
     /// Whether it only shows that the tester destroyed the member's data.
     pub(super) is_from_damage: bool,
+    /// For a differing state, the last one that the member had in common with another.
+    pub(super) last_match: Option<LastMatch>,
 }
 
 impl Breach {
@@ -60,6 +63,7 @@ impl Breach {
             terms: terms.into(),
             log: None,
             is_from_damage: false,
+            last_match: None,
         }
     }
 

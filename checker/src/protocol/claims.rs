@@ -59,6 +59,14 @@ impl Claims {
         (claim.value.is_some() && claim.value != first.value).then_some(*first)
     }
 
+    /// Returns the first claim for `index`.
+    pub(super) fn get(&self, index: Index) -> Option<Claim> {
+        let page = self.pages.get(&(index / PAGE))?;
+        let bit = 1 << (index % PAGE);
+        let position = (page.present & (bit - 1)).count_ones() as usize;
+        (page.present & bit != 0).then(|| page.claims[position])
+    }
+
     /// Returns the lowest of `indexes` that has a claim.
     pub(super) fn first_in(&self, indexes: RangeInclusive<Index>) -> Option<(Index, At)> {
         let pages = self

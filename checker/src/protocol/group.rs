@@ -5,10 +5,11 @@ use std::num::NonZeroU32;
 
 use super::breach::{Breach, Breaches, Kept, Void};
 use super::claims::At;
+use super::divergence::Milestones;
 use super::event::{Kind, Step};
 use super::invariant::{Kinds, Scope};
 use super::member::{Member, Shared};
-use super::report::{LogView, Place, Report, Violation};
+use super::report::{Divergence, Fact, LogView, Place, Report, Violation};
 use super::value::Term;
 
 /// The number of entries that a violation shows up to the offending one, and after it.
@@ -24,6 +25,7 @@ struct Reporter {
     source: usize,
     /// The lines of its `start` events.
     starts: Vec<NonZeroU32>,
+    milestones: Milestones,
 }
 
 #[derive(Debug, Default)]
@@ -53,6 +55,7 @@ impl Group {
                 member,
                 source,
                 starts: Vec::new(),
+                milestones: Milestones::default(),
             });
             self.shared.agreement.names.push(name.clone());
             number
@@ -79,7 +82,13 @@ impl Group {
             line: line.unwrap_or(NonZeroU32::MAX),
         };
 
-        let Reporter { member, starts, .. } = &mut self.reporters[member as usize];
+        let Reporter {
+            member,
+            starts,
+            milestones,
+            ..
+        } = &mut self.reporters[member as usize];
+        milestones.observe(&step, at.line);
         starts.extend((kind == Kind::Start).then_some(at.line));
         self.reported.insert(kind);
         member.reported.insert(kind);
@@ -141,10 +150,50 @@ impl Group {
                 index: breach.fact.index(),
                 logs: kept.logs.clone(),
                 follows,
+                divergence: self.divergence(breach),
+                sources: self.own_sources(sources),
             };
             (breach.terms.last, violation)
         };
         selection.first.into_iter().map(violation).collect()
+    }
+
+    /// Returns the way to `breach`, if that is a differing state.
+    fn divergence(&self, breach: &Breach) -> Option<Divergence> {
+        let Fact::StateDiffers { .. } = breach.fact else {
+            return None;
+        };
+
+        // The first event of the proof is the state that the offender contradicts. It may be the
+        // offender's own, from before a restart.
+        let other = breach
+            .proof
+            .first()
+            .filter(|it| it.member != breach.at.member);
+        let activity = |at: &At| {
+            let milestones = &self.reporters[at.member as usize].milestones;
+            milestones.since(self.shared.agreement.name(*at), breach.last_match, *at)
+        };
+        Some(Divergence {
+            agreed_index: breach.last_match.map(|last| last.index),
+            activities: [&breach.at]
+                .into_iter()
+                .chain(other)
+                .map(activity)
+                .collect(),
+        })
+    }
+
+    /// Returns the source of each member that has one to itself, and whose name is another.
+    fn own_sources(&self, sources: &[&str]) -> BTreeMap<String, String> {
+        let mut own = BTreeMap::new();
+        for (name, number) in &self.numbers {
+            let source = self.reporters[*number as usize].source;
+            if self.members_in(source).len() == 1 && sources[source] != name {
+                own.insert(name.clone(), sources[source].to_owned());
+            }
+        }
+        own
     }
 
     fn void(&self) -> Void<'_> {

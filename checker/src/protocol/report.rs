@@ -80,6 +80,49 @@ pub struct Violation {
     /// The invariant whose violation in the same terms explains this one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub follows: Option<Invariant>,
+    /// The way to the difference, if two members have different states.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub divergence: Option<Divergence>,
+    /// The source of each member of the group that has one to itself, under another name.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub sources: BTreeMap<String, String>,
+}
+
+/// The way in which two members came to have different states.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Divergence {
+    /// The last index at which the offender's state equaled that of another member, if it ever did.
+    pub agreed_index: Option<u64>,
+    /// What each of the two has done since then.
+    pub activities: Vec<Activity>,
+}
+
+/// What one member has done besides applying entries.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Activity {
+    /// The member.
+    pub member: String,
+    /// The kinds of its steps, in order of their first occurrence.
+    pub milestones: Vec<Milestone>,
+}
+
+/// A kind of step that can change a member's state, or the way in which it computes it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Milestone {
+    /// It started again.
+    Restarted,
+    /// It installed the snapshot of another member.
+    InstalledSnapshot,
+    /// It took a snapshot.
+    TookSnapshot,
+    /// It became the leader.
+    Led,
+    /// The tester destroyed its data.
+    LostData,
 }
 
 /// The location of an event.

@@ -144,6 +144,11 @@ impl Voters {
         &self.0
     }
 
+    /// Returns the names for display. Changing them can break the order that other methods need.
+    pub(super) fn names_mut(&mut self) -> impl Iterator<Item = &mut String> {
+        self.0.iter_mut().flatten()
+    }
+
     pub(super) fn contains(&self, member: &str) -> bool {
         self.0.iter().flatten().any(|voter| voter == member)
     }

@@ -95,7 +95,12 @@ impl Display for CheckSummary {
             (ObjectSummary::UniqueIds { distinct: 0 }, _) => f.write_str("no ID was generated"),
             (ObjectSummary::UniqueIds { distinct }, _) => {
                 let distinct = counted(distinct, "distinct ID");
-                write!(f, "{distinct}, {}", counted(violations, "duplicate"))
+                let duplicates = counted(violations, "duplicate");
+                if violations > 0 {
+                    write!(f, "{duplicates} of {distinct}")
+                } else {
+                    write!(f, "{distinct}, {duplicates}")
+                }
             }
         }
     }

@@ -41,7 +41,7 @@ impl Display for SetSummary {
         }
         match self.scope {
             Scope::Durability => return Ok(()),
-            Scope::Contents => write!(f, "{}: ", counted(self.final_reads, "final read"))?,
+            Scope::Contents => {}
             Scope::All => f.write_str(", ")?,
         }
         let [stale, unexpected, duplicated] =
@@ -49,7 +49,11 @@ impl Display for SetSummary {
         write!(
             f,
             "{stale} stale, {unexpected} unexpected, {duplicated} duplicated"
-        )
+        )?;
+        match self.scope {
+            Scope::Contents => write!(f, " in {}", counted(self.final_reads, "final read")),
+            _ => Ok(()),
+        }
     }
 }
 

@@ -3,7 +3,10 @@
 use std::fmt::{self, Display, Formatter};
 
 use crate::protocol::event::{INDEX_MAX, VERSION};
-use crate::protocol::{EntryId, Fact, MalformedEvent, Place, Problem, Term, Violation, Voters};
+use crate::protocol::{
+    Activity, Divergence, EntryId, Fact, MalformedEvent, Milestone, Place, Problem, Term,
+    Violation, Voters,
+};
 
 impl Display for Term {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
@@ -57,6 +60,38 @@ impl Display for Violation {
             self.fact,
             self.invariant.source()
         )
+    }
+}
+
+/// Displays two sentences: when the states last agreed, and what each member has done since.
+impl Display for Divergence {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        match self.agreed_index {
+            Some(index) => write!(
+                f,
+                "The states last agreed after entry {index}. Since then, "
+            )?,
+            None => f.write_str("The states never agreed. Since the start, ")?,
+        }
+        let activities = Vec::from_iter(self.activities.iter().map(ToString::to_string));
+        write!(f, "{}.", activities.join(", and "))
+    }
+}
+
+impl Display for Activity {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        let steps = self.milestones.iter().map(|milestone| match milestone {
+            Milestone::Restarted => "restarted",
+            Milestone::InstalledSnapshot => "installed a snapshot",
+            Milestone::TookSnapshot => "taken a snapshot",
+            Milestone::Led => "become the leader",
+            Milestone::LostData => "lost data to a fault",
+        });
+        match &Vec::from_iter(steps)[..] {
+            [] => write!(f, "{} has only applied entries", self.member),
+            [only] => write!(f, "{} has {only}", self.member),
+            [first @ .., last] => write!(f, "{} has {} and {last}", self.member, first.join(", ")),
+        }
     }
 }
 

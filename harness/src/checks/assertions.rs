@@ -81,7 +81,7 @@ pub(super) fn check(survey: &Survey<'_>) -> Option<Finding> {
 pub(super) fn violations(run: Run<'_>) -> Vec<&NodeEvent> {
     let circumstances = Circumstances::after_run(run);
     let errors = run.timeline.reports.iter().filter(|event| {
-        event.kind.is_violation() && !circumstances.excuses(Symptom::Report(event))
+        event.kind.anomaly().is_some() && !circumstances.excuses(Symptom::Report(event))
     });
 
     let mut seen = BTreeSet::new();

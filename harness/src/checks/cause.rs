@@ -30,12 +30,13 @@ use crate::finding::anomaly_kind::AnomalyKind;
 use crate::finding::axis::Axis;
 use crate::finding::check::Check;
 use crate::finding::details;
-use crate::finding::facts::{Group, Incident};
+use crate::finding::facts::{Group, Incident, Window};
 use crate::timeline::{Fault, Timeline};
 use crate::verdict::{Exit, Verdict};
 use damage::Damage;
 use ordeal_checker::finding::Validity;
 use ordeal_checker::history::Time;
+use scene::Scene;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -82,12 +83,12 @@ pub(crate) fn groups(
         if let Some(scene) = &damage.scene
             && !kinds_without_fault.contains(damage.kind)
         {
-            let candidates = faults
-                .iter()
-                .filter(|it| incident.candidates.contains(&it.id));
-            let candidates = Vec::from_iter(candidates);
-            incident.cause =
-                evidence::cause(scene, &candidates, timeline.node_count, knows_responders);
+            let candidates = with_ids(faults, &incident.candidates);
+            let cause = |knows| evidence::cause(scene, &candidates, timeline.node_count, knows);
+            incident.cause = cause(knows_responders);
+            if incident.cause.is_none() && !knows_responders {
+                incident.likely_cause = cause(true).map(|cause| cause.fault);
+            }
         }
         (rank(damage, verdict, first_noticed), incident)
     }));
@@ -118,8 +119,13 @@ fn incident(
 ) -> Incident {
     let example = damage.example;
     let scene = damage.scene.as_ref();
-    let window = scene.map(|scene| scene.window);
-    let candidates = window.map(|window| evidence::candidates(window.into(), faults, witnesses));
+    let window = scene.map(|scene| scene.window).or(step_window(example));
+    let (mut candidates, mut nearest) = (Vec::new(), Vec::new());
+    if let Some(window) = window {
+        candidates = evidence::candidates(window.into(), faults, witnesses);
+        let focus = scene.map_or(window.to, Scene::focus);
+        nearest = evidence::nearest(&with_ids(faults, &candidates), focus);
+    }
 
     Incident {
         axis: example.axis,
@@ -133,7 +139,9 @@ fn incident(
         write: example.writes.first().copied(),
         time: scene.map(|scene| scene.time).or(step_time(example)),
         window,
-        candidates: candidates.unwrap_or_default(),
+        candidates,
+        nearest,
+        likely_cause: None,
         cause: None,
         necessary: None,
         traits: (scene.map(|it| traits::of(it, faults, timeline, knows_responders)))
@@ -145,6 +153,17 @@ fn incident(
 /// Returns the time of the protocol step that violated an invariant, if `diagnosis` is about one.
 fn step_time(diagnosis: &Diagnosis<'_>) -> Option<Time> {
     details::time(diagnosis.anomaly).filter(|_| diagnosis.axis == Axis::Trace)
+}
+
+/// Returns the time from the step that a violated invariant contradicts until the wrong step.
+fn step_window(diagnosis: &Diagnosis<'_>) -> Option<Window> {
+    let to = step_time(diagnosis)?;
+    let from = details::since(diagnosis.anomaly).map_or(to, |since| since.min(to));
+    Some(Window { from, to })
+}
+
+fn with_ids<'a>(faults: &'a [Fault], ids: &[u32]) -> Vec<&'a Fault> {
+    Vec::from_iter(faults.iter().filter(|fault| ids.contains(&fault.id)))
 }
 
 fn rank(damage: &Damage<'_>, verdict: &Verdict, first_noticed: Option<Time>) -> Rank {

@@ -35,7 +35,7 @@ use crate::timeline::operation::{Phase, phase};
 use crate::verdict::Verdict;
 use excerpt::Excerpt;
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
-use ordeal_checker::history::Event;
+use ordeal_checker::history::{Event, Time};
 use ordeal_workloads::pairing::Operation;
 use serde::Deserialize;
 
@@ -127,6 +127,36 @@ pub(crate) fn prove<'a>(
     let earliest =
         proofs.min_by_key(|(witness, _)| (witness.completed(), witness.invocation.index));
     earliest.or_else(|| proof_by_search(anomaly, history))
+}
+
+/// Returns the invocation of the operation whose result made the history illegal, if `anomaly`
+/// comes from a failed search for an order. `acknowledged` returns when an operation succeeded.
+///
+/// Example: the search gets stuck after a legal `cas` at 14 s, because a read at 37 s returns a
+/// value that the `cas` has replaced. The history was legal until that read completed.
+pub(crate) fn illegal_result(
+    anomaly: &Anomaly,
+    acknowledged: impl Fn(u64) -> Option<Time>,
+) -> Option<u64> {
+    if !details::is_from_search(anomaly) {
+        return None;
+    }
+    if let Some(blocked) = details::first_blocked(anomaly) {
+        return Some(blocked);
+    }
+
+    let last_of = |events: &[u64]| {
+        let successes = events
+            .iter()
+            .filter_map(|it| Some((acknowledged(*it)?, *it)));
+        successes.max().map(|(_, index)| index)
+    };
+    // Without a cycle, take all operations but the further blamed ones, which can belong to later
+    // contradictions.
+    let mut events = anomaly.events.clone();
+    let blamed_count = details::blamed_count(anomaly).min(events.len());
+    events.drain(blamed_count.min(1)..blamed_count);
+    last_of(&details::cycle(anomaly)).or_else(|| last_of(&events))
 }
 
 /// Returns the stale read that the checker's search has found. That search considers every order,

@@ -9,7 +9,7 @@
 //! finding. A finding is *known* if an *entry* of the user's list of accepted bugs covers it.
 
 use super::assertions::violations;
-use super::episodes::culprit;
+use super::episodes::name_episodes;
 use super::excuses::crashes;
 use crate::finding::anomaly_kind::AnomalyKind;
 use crate::finding::axis::Axis;
@@ -105,7 +105,7 @@ pub(crate) fn identify_findings(
         .count();
     if known_count > 0 {
         verdict.groups = new_ones_first(std::mem::take(&mut verdict.groups), &new_positions);
-        verdict.episode = culprit(verdict, run.timeline);
+        name_episodes(verdict, run.timeline);
     }
 
     let are_all_known = known_count > 0 && known_count == findings.len();
@@ -354,6 +354,8 @@ fn of_incident(incident: &Incident, run: Run<'_>) -> Occurrence {
         .and_then(|cause| class(&cause.fault));
     let fault_classes = match &cause {
         Some(cause) => BTreeSet::from([cause.clone()]),
+        // A step that breaks an invariant is wrong by itself, whichever faults preceded it.
+        None if incident.axis == Axis::Trace => BTreeSet::new(),
         None => incident.candidates.iter().filter_map(class).collect(),
     };
 

@@ -1,4 +1,4 @@
-//! The outages that episodes found, and the episode to which a violation belongs.
+//! The outages that episodes found, and the episodes to which a violation belongs.
 //!
 //! An episode is a part of a run that repeats one fault situation, its *theme*. An outage is a long
 //! time without an answered write, under faults that left enough nodes to serve. Example: the
@@ -8,9 +8,9 @@ use super::ruling::worst;
 use super::survey::Survey;
 use super::symptom::Symptom;
 use crate::finding::check::Check;
-use crate::finding::facts::{EpisodeOutage, EpisodeRef, Group, Outages};
+use crate::finding::facts::{EpisodeOutage, Incident, Outages};
 use crate::time::clock::millis;
-use crate::timeline::{Fault, Run, Timeline};
+use crate::timeline::{Fault, Interval, PlayedEpisode, Run, Timeline};
 use crate::verdict::{Exit, Verdict};
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
 use ordeal_checker::history::Time;
@@ -63,23 +63,53 @@ pub(super) fn outages(survey: &Survey<'_>) -> Option<Finding> {
     Some(finding)
 }
 
-/// Returns the episode in which the first group of anomalies came about, if there is a violation.
+/// Fills in the episodes in which the incident that reports start with came about, if there is a
+/// violation.
 ///
-/// The group is dated by the fault that is proven to have caused it, or else by its first incident.
-/// Without either, the start of a stall is used, and as a last resort the end of the last episode.
-pub(super) fn culprit(verdict: &Verdict, timeline: &Timeline) -> Option<EpisodeRef> {
-    let end = timeline.episodes.last()?.during.last();
+/// Example: a write from episode 1 is first missed in episode 3, after a blackout. All three
+/// episodes are named, and the most likely one is that of the nearest fault. If evidence ties the
+/// loss to the blackout, only its episode is named.
+pub(super) fn name_episodes(verdict: &mut Verdict, timeline: &Timeline) {
     if !matches!(verdict.exit(), Exit::Violated | Exit::NoProgress) {
-        return None;
+        return;
     }
-    let began = |group: &Group| {
-        let cause = group.incidents().find_map(|it| it.cause.as_ref());
-        let fault = cause.and_then(|cause| timeline.fault(cause.fault));
-        fault.and_then(Fault::start).or(group.first.time)
+    let incident = verdict.groups.first().map(|group| &group.first);
+    let Some((likeliest, period)) = origin(incident, timeline) else {
+        return;
     };
-    let time = verdict.groups.first().and_then(began);
-    let time = time.or_else(|| stall_start(timeline)).unwrap_or(end);
-    Some(timeline.episode_at(time)?.reference())
+
+    verdict.episode = timeline.episode_at(likeliest).map(PlayedEpisode::reference);
+    verdict.episodes = Vec::new();
+    for episode in timeline.episodes_during(period) {
+        // A run with `--time` plays its episodes repeatedly.
+        if !verdict.episodes.contains(&episode.reference()) {
+            verdict.episodes.push(episode.reference());
+        }
+    }
+}
+
+/// Returns the most likely time at which `incident` was caused, and the period in which it was.
+fn origin(incident: Option<&Incident>, timeline: &Timeline) -> Option<(Time, Interval)> {
+    let start_of = |id: &u32| timeline.fault(*id)?.start();
+    let only = |time| (time, Interval::at(time));
+
+    // Without a dated incident, use the start of a stall, or else the end of the last episode.
+    let Some((incident, time)) = incident.and_then(|it| Some((it, it.time?))) else {
+        let end = timeline.episodes.last()?.during.last();
+        return Some(only(stall_start(timeline).unwrap_or(end)));
+    };
+    if let Some(start) = incident.cause.as_ref().and_then(|it| start_of(&it.fault)) {
+        return Some(only(start));
+    }
+
+    // A fault that the report lists may have begun in an episode before the window.
+    let suspects = incident.likely_cause.iter().chain(&incident.nearest);
+    let starts = Vec::from_iter(suspects.filter_map(start_of));
+    let mut period = incident.window.map_or(Interval::at(time), Interval::from);
+    for start in &starts {
+        period = period.joined(Interval::at(*start));
+    }
+    Some((starts.first().copied().unwrap_or(time), period))
 }
 
 /// Returns the earliest time at which a node that missed the recovery stopped answering status

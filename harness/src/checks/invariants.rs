@@ -5,7 +5,9 @@
 //! as a malformed line.
 
 use crate::finding::check::Check;
-use crate::finding::facts::{InvariantClass, TraceGap, TraceOutcome, TraceSummary, TraceViolation};
+use crate::finding::facts::{
+    InvariantClass, TraceGap, TraceOutcome, TraceSummary, TraceViolation, named_as_nodes,
+};
 use ordeal_checker::finding::{Anomaly, Finding, Validity};
 use ordeal_checker::history::Time;
 use ordeal_checker::protocol::{Invariant, Kind, Place, Report, Situation, Violation};
@@ -60,8 +62,9 @@ pub(crate) fn summarize(
         node: violation.step.source.clone(),
         class: InvariantClass::Safety,
         line: violation.step.line,
-        detail: violation.fact.to_string(),
+        detail: named_as_nodes(&violation).fact.to_string(),
         time: time_of(&violation.step),
+        since: contradicted_at(&violation, &time_of),
         violation,
     };
     let mut violations = Vec::from_iter(causes.into_iter().map(describe));
@@ -94,6 +97,17 @@ pub(crate) fn summarize(
         outcome,
     };
     (summary, violations)
+}
+
+/// Returns the time of the latest event that proves `violation`, preferably of the offender itself.
+fn contradicted_at(
+    violation: &Violation,
+    time_of: impl Fn(&Place) -> Option<Time>,
+) -> Option<Time> {
+    let is_own = |place: &Place| place.source == violation.step.source;
+    let proof = violation.proof.iter();
+    let timed = proof.filter_map(|place| Some((is_own(place), time_of(place)?)));
+    timed.max().map(|(_, time)| time)
 }
 
 /// Returns the reason why well-formed events without a violation still prove nothing.

@@ -56,12 +56,11 @@ pub(crate) fn publish(
     })?
 }
 
-/// Writes a plan with only the episode that `verdict` points to, if it points to one. An episode is
-/// one part of a default run, so that plan repeats the failure sooner.
+/// Writes a plan with only the episodes that `verdict` points to, if it points to any. An episode
+/// is one part of a default run, so that plan repeats the failure sooner.
 fn store_episode(dir: &RunDirectory, plan: &Plan, verdict: &Verdict) -> Result<(), StoreError> {
-    if let Some(episode) = &verdict.episode
-        && let Some(alone) = Variants::of(plan).with_only_episode(episode.number)
-    {
+    let numbers = Vec::from_iter(verdict.suspect_episodes().iter().map(|it| it.number));
+    if let Some(alone) = Variants::of(plan).with_only_episodes(&numbers) {
         dir.write("episode.toml", alone.to_toml().as_bytes())?;
     }
     Ok(())
@@ -117,6 +116,8 @@ pub(super) fn with_report<T>(
         .chain(clusters.map(|count| format!(" --jobs {count}")))
         .collect();
 
+    let options = evidence.plan.cluster.options.iter();
+    let options = Vec::from_iter(options.map(|(name, value)| format!("{name}={value}")));
     let until = report::last_instant(&faults, &evidence.cluster);
     let rename = |mut event: Event| {
         event.node = event.node.map(|name| names.rename(&name));
@@ -137,6 +138,8 @@ pub(super) fn with_report<T>(
         nodes: &nodes,
         names: &names,
         logs: &NodeLogs::open(dir.path()),
+        node_count: timeline.node_count,
+        options: &options,
         plan: &evidence.plan.to_toml(),
         facts: &record.facts,
         directory: &path,

@@ -8,8 +8,8 @@ use super::MachineLoad;
 use crate::config::span::Span;
 use crate::failure::Failure;
 use crate::finding::facts::{
-    ActiveFaults, Closing, Convergence, DiskUse, LostFiles, MemberDoubt, Overload, OwnCommands,
-    StalledGroup, Unhealed,
+    ActiveFaults, Closing, Convergence, DiskUse, LiveViolation, LostFiles, MemberDoubt, Overload,
+    OwnCommands, StalledGroup, Unhealed,
 };
 use crate::finding::known::KnownEntry;
 use crate::target::build::Build;
@@ -96,6 +96,9 @@ pub(crate) struct RunRecord {
     /// The reason that the main phase ended early, if it did.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) interrupted: Option<String>,
+    /// The violation that ended it, if one did. Older versions only described it in `interrupted`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) live_violation: Option<LiveViolation>,
     /// The number of the signal that interrupted the run, in any phase.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) signal: Option<u8>,

@@ -92,6 +92,16 @@ pub(crate) fn time(anomaly: &Anomaly) -> Option<Time> {
     Some(anomaly.details.get::<Timed>()?.time)
 }
 
+/// Returns the time of the earlier event that an anomaly of the nodes contradicts, such as the last
+/// agreement of two states.
+pub(crate) fn since(anomaly: &Anomaly) -> Option<Time> {
+    #[derive(Deserialize)]
+    struct Fields {
+        since: Time,
+    }
+    Some(anomaly.details.get::<Fields>()?.since)
+}
+
 /// Returns the nodes that `anomaly` names.
 pub(crate) fn nodes(anomaly: &Anomaly) -> Vec<Node> {
     Vec::from_iter(anomaly.nodes.iter().filter_map(|name| name.parse().ok()))
@@ -131,13 +141,43 @@ pub(crate) fn is_from_search(anomaly: &Anomaly) -> bool {
     fields.is_some_and(|fields| fields.blocked.is_some())
 }
 
-/// Returns the invocation of the operation at which the search for an order failed.
+/// Returns the invocation of the first operation whose result cannot follow the longest order that
+/// the search has found. The search can also end at a legal operation, which this ignores.
 pub(crate) fn first_blocked(anomaly: &Anomaly) -> Option<u64> {
     #[derive(Deserialize)]
     struct Fields {
-        blocked: Vec<Cited>,
+        blocked: Vec<Blocked>,
     }
-    Some(anomaly.details.get::<Fields>()?.blocked.first()?.event)
+    #[derive(Deserialize)]
+    struct Blocked {
+        event: u64,
+        #[serde(default)]
+        can_follow: bool,
+    }
+    let Fields { blocked } = anomaly.details.get()?;
+    Some(blocked.iter().find(|it| !it.can_follow)?.event)
+}
+
+/// Returns the invocations of the operations in the cycle of a failed search, and of those whose
+/// results force its edges.
+pub(crate) fn cycle(anomaly: &Anomaly) -> Vec<u64> {
+    #[derive(Deserialize)]
+    struct Fields {
+        cycle: Vec<Edge>,
+    }
+    #[derive(Deserialize)]
+    struct Edge {
+        event: Option<u64>,
+        witness: Option<Box<Edge>>,
+    }
+
+    let edges = anomaly.details.get::<Fields>().map(|fields| fields.cycle);
+    let mut events = Vec::new();
+    for edge in edges.unwrap_or_default() {
+        events.extend(edge.event);
+        events.extend(edge.witness.and_then(|witness| witness.event));
+    }
+    events
 }
 
 /// Returns the invocations of a read and of the write that it missed, if the search for an order

@@ -36,7 +36,7 @@ pub(crate) use events::{
     Assertion, AssertionType, CommandKind, CommandOutcome, NodeEvent, NodeEventKind,
 };
 pub(crate) use excuses::{AppliedExcuse, Effect, SymptomKind};
-pub(crate) use groups::{Cause, Group, Incident, Link, Window};
+pub(crate) use groups::{Cause, Group, Incident, Link, LiveViolation, Window};
 pub(crate) use outcomes::{FrequentError, OutcomeCount, Outcomes};
 pub(crate) use progress::{
     Crashes, Expectations, FailedOperation, MemberDoubt, NoRecovery, NodeCrash, NodeDiagnosis,
@@ -47,6 +47,7 @@ pub(crate) use promises::{DiskUse, Hint, RuleDependence, Suggestion, UnusedDisks
 pub(crate) use situations::Unreached;
 pub(crate) use trace::{
     InvariantClass, ReachedSituations, TraceGap, TraceOutcome, TraceSummary, TraceViolation,
+    named_as_nodes,
 };
 
 use ordeal_checker::history::Time;

@@ -56,19 +56,25 @@ impl<'a> Variants<'a> {
 
     /// Returns the plan with only the episode `number`, counted from 1.
     pub(crate) fn with_only_episode(self, number: usize) -> Option<Plan> {
+        self.with_only_episodes(&[number])
+    }
+
+    /// Returns the plan with only the episodes that have these `numbers`, if there are any.
+    pub(crate) fn with_only_episodes(self, numbers: &[usize]) -> Option<Plan> {
+        let first = *numbers.first()?;
         let faults = &self.original.faults;
-        let episode = faults.episodes().get(number.checked_sub(1)?)?;
+        let episode = |number: &usize| faults.episodes().get(number.checked_sub(1)?).cloned();
         let alone = Episodes {
             fills_time: Some(false),
             must_fail_over: None,
             omitted_themes: BTreeMap::new(),
-            list: vec![episode.clone()],
+            list: numbers.iter().map(episode).collect::<Option<_>>()?,
             ..faults.episode_keys()
         };
 
         let mut plan = self.with_episode_keys(alone).ok()?;
         // `--crash-first-start` adds the first episode, so the setting stays only with that one.
-        if number != 1 {
+        if first != 1 {
             plan.phases.crash_first_start = false;
         }
         plan.phases.time = plan.phases.time.max(EPISODES_TIME_LIMIT);

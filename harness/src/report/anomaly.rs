@@ -273,6 +273,8 @@ impl<'a> ExplainedAnomaly<'a> {
         if incident.is_consequence {
             example.title = Some(name.clone());
         }
+        self.text.example = format!("{example}.");
+        cause.trim_start().clone_into(&mut self.text.cause);
         self.text.sentence = if group.later.is_empty() {
             format!("{example}.{cause}")
         } else {

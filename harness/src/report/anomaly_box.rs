@@ -14,7 +14,7 @@ use super::operation_diagram::{DiagramOperation, diagram};
 use super::story::Entry;
 use super::suspects::{Suspects, named};
 use super::table::{TableRow, cells, figure, table};
-use super::{Report, events_of};
+use super::{Report, RunView, events_of};
 use crate::checks::diagnosis::Subject;
 use crate::finding::facts::TraceViolation;
 use maud::{Markup, html};
@@ -25,7 +25,7 @@ use ordeal_workloads::pairing::{Operation, OperationStatus};
 /// The number of groups that the page shows expanded, and with their messages.
 const OPEN_MAX: usize = 3;
 /// The number of other operations on the same key that a diagram shows for context.
-const AROUND_MAX: usize = 6;
+const AROUND_MAX: usize = 3;
 
 /// Renders the explained anomalies, or nothing if there are none.
 pub(super) fn anomalies_section(report: &Report<'_>) -> Markup {
@@ -75,12 +75,10 @@ fn anomaly_box(
     let run = &report.run;
     let subject = &explained.subject;
     let shown = diagram_operations(explained, &run.clients.operations);
-    // The page's header already shows the sentence of the first anomaly, as its lead. The box
-    // repeats it only if it has no figure, and so would be almost empty.
+    // The page opens with the sentence and the proof of the first anomaly.
     let is_lead = number == 1 && report.summary.lead().is_some();
     let nodes = run.nodes.iter().map(|node| node.name.as_str()).collect();
-    let broken_invariant = explained.anomaly.details.get::<TraceViolation>();
-    let has_figure = !witnesses.is_empty() || broken_invariant.is_some();
+    let is_invariant = explained.anomaly.details.get::<TraceViolation>().is_some();
 
     html! {
         article class={ "anomaly " (validity) } id={ "anomaly-" (number) } {
@@ -89,21 +87,13 @@ fn anomaly_box(
                 @if text.count > 1 { " (first of " (grouped(text.count)) ")" }
                 " " span class={ "badge " (validity) } { (text.axis) }
             }
-            @if !is_lead || !has_figure { p.cause { (text.sentence) } }
-            @if !text.sequence.is_empty() {
-                dl.sequence {
-                    @for entry in &text.sequence { dt { (at(entry.time)) } dd { (entry.text) } }
-                }
-            }
-            @if !witnesses.is_empty() { (diagram(run, &shown, &explained.suspects, subject)) }
+            @if !is_lead { p.cause { (text.sentence) } }
+            @if !witnesses.is_empty() || is_invariant { (sequence(&text.sequence)) }
+            @if !is_lead { (proof(run, explained)) }
             (candidates(&explained.suspects))
             (timeline_buttons(explained))
             @if let Some(found) = &explained.cycle { (cycle(found, number)) }
-            @if let Some(step) = &broken_invariant {
-                (member_logs(&step.violation))
-            } @else if !text.details.is_empty() {
-                p.message { (text.details.join("\n")) }
-            }
+            @if !witnesses.is_empty() { (details(&text.details)) }
             (logs(report, number, &text.sequence, events))
             @if number <= OPEN_MAX { (messages(run.logs, &nodes, &moments(explained))) }
             @if let Some(prefix) = &explained.prefix {
@@ -115,6 +105,34 @@ fn anomaly_box(
             }
         }
     }
+}
+
+/// Renders the picture that proves an anomaly: its operations, the members' logs, or else the
+/// events that led to a node's failure and that node's output.
+pub(super) fn proof(run: &RunView<'_>, explained: &ExplainedAnomaly<'_>) -> Markup {
+    if let Some(step) = explained.anomaly.details.get::<TraceViolation>() {
+        return html! {
+            (member_logs(&step.named()))
+            @if let Some(legend) = step.legend() { p.note { (legend) } }
+        };
+    }
+    if explained.witnesses.is_empty() {
+        return html! { (sequence(&explained.text.sequence)) (details(&explained.text.details)) };
+    }
+    let shown = diagram_operations(explained, &run.clients.operations);
+    diagram(run, &shown, &explained.suspects, &explained.subject)
+}
+
+fn sequence(entries: &[Entry]) -> Markup {
+    html! {
+        @if !entries.is_empty() {
+            dl.sequence { @for entry in entries { dt { (at(entry.time)) } dd { (entry.text) } } }
+        }
+    }
+}
+
+fn details(paragraphs: &[String]) -> Markup {
+    html! { @if !paragraphs.is_empty() { p.message { (paragraphs.join("\n")) } } }
 }
 
 /// Returns the witnesses of an anomaly and some of the `operations` around them, in order of
@@ -158,7 +176,7 @@ fn candidates(suspects: &Suspects) -> Markup {
     html! {
         @if all.iter().any(|fault| !suspects.shown().contains(fault)) {
             details {
-                summary { (counted(all.len(), "fault")) " in effect while it went wrong" }
+                summary { (counted(all.len(), "fault")) " may have caused it" }
                 ul { @for fault in all { li { (named(fault)) } } }
             }
         }

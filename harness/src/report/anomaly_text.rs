@@ -12,6 +12,10 @@ pub(super) struct AnomalyText {
     pub(super) axis: Axis,
     /// A statement of the anomaly that stands alone.
     pub(super) sentence: String,
+    /// The part of `sentence` that states the example.
+    pub(super) example: String,
+    /// What is known about the cause, with which `sentence` ends. It may be empty.
+    pub(super) cause: String,
     /// A shorter statement, without the example.
     pub(super) brief: String,
     /// The number of anomalies that this one stands for.
@@ -29,9 +33,12 @@ impl AnomalyText {
     pub(super) fn verbatim(axis: Axis, anomaly: &Anomaly) -> Self {
         let message = anomaly.details.to_string();
         let mut lines = message.lines().map(str::to_owned);
+        let sentence = lines.next().unwrap_or_default();
         AnomalyText {
             axis,
-            sentence: lines.next().unwrap_or_default(),
+            example: sentence.clone(),
+            sentence,
+            cause: String::new(),
             brief: String::new(),
             count: 1,
             sequence: Vec::new(),

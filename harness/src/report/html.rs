@@ -1,13 +1,14 @@
 //! Renders `report.html`: one self-contained page for light, dark and print styles.
 //!
-//! The verdict comes first, then the anomalies, the timeline and the details of the run. Scripts
+//! The opening comes first, then the anomalies, the results, the timeline and the details. Scripts
 //! add zoom, search and tooltips, but the page is complete without them.
 
 use super::anomaly_box::anomalies_section;
 use super::fault_view::FaultView;
+use super::opening::{notes, opening};
 use super::outcomes::outcomes_section;
 use super::sentence::{outcomes, title};
-use super::summary::{Summary, status};
+use super::summary::{StatusLine, Summary, Topic, status};
 use super::table::{TableRow, cells, figure, table};
 use super::table::{facts_section, faults_section, nodes_section, steps_section};
 use super::timeline::timeline_section;
@@ -15,7 +16,7 @@ use super::{Report, RunView};
 use crate::finding::check::Check;
 use crate::finding::facts::CrashPointCoverage;
 use crate::output::printable;
-use crate::verdict::{Exit, Verdict};
+use crate::verdict::Verdict;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
 use ordeal_checker::finding::Finding;
 use ordeal_checker::render::grouped;
@@ -38,18 +39,23 @@ pub(crate) fn html(report: &Report<'_>) -> String {
     let word = title(report.summary.exit);
     let title = format!("{word}: {} under {}", verdict.workload, verdict.nemesis);
     let head = html! { meta name="generator" content={ "ordeal " (verdict.ordeal) }; };
+    // Coverage qualifies a pass, but matters least after a failure.
+    let has_failed = report.summary.lead().is_some();
     let body = html! {
-        (verdict_section(report))
+        (opening(report))
         main {
             (anomalies_section(report))
+            (results_section(report))
+            @if !has_failed { (coverage_section(report)) }
             (timeline_section(run, &report.anomalies))
             (outcomes_section(run.clients))
             (checks_section(verdict))
             (steps_section(run.steps))
             (faults_section(run.faults))
-            (crash_points_section(run))
             (nodes_section(run))
             (facts_section(run))
+            @if has_failed { (coverage_section(report)) }
+            (crash_points_section(run))
         }
         footer {
             p {
@@ -88,37 +94,9 @@ pub(super) fn document(title: &str, head: &Markup, body: &Markup) -> String {
     }
 }
 
-/// Renders the page header: the same headline and tables as the terminal verdict.
-fn verdict_section(report: &Report<'_>) -> Markup {
-    let verdict = report.run.verdict;
+/// Renders the result of each workload and of each other category of checks.
+fn results_section(report: &Report<'_>) -> Markup {
     let summary = &report.summary;
-    html! {
-        header class=(status_class(summary.exit)) {
-            p.run {
-                strong { "ordeal" } " · target " (verdict.target) " · workload " (verdict.workload)
-                " · nemesis " (verdict.nemesis) " · seed " (verdict.seed)
-                @if let Some(code) = summary.exit_code { " · exit " (code) }
-                @if let Some(build) = &verdict.build { br; "build " (build) }
-            }
-            h1 { span.word { (title(summary.exit)) } " " span.sentence { (summary.headline) } }
-            @if let Some(lead) = summary.lead() { p.lead { (lead) } }
-            @if !summary.notes.is_empty() {
-                p.defects {
-                    @for note in &summary.notes { strong { (note.label) } " " (note.text) br; }
-                }
-            }
-            (results(summary))
-            div.reproduce {
-                span { "Reproduce:" }
-                code #command { (report.run.reproduce) }
-                button type="button" hidden data-copy="command" { "copy" }
-            }
-        }
-    }
-}
-
-/// Renders the workload table next to the status lines.
-fn results(summary: &Summary) -> Markup {
     let rows = summary.rows.iter().map(|row| {
         let [name, property, operations, _] = row.cells();
         let result = html! {
@@ -127,22 +105,35 @@ fn results(summary: &Summary) -> Markup {
         cells![name, property, figure(operations), result]
     });
     html! {
-        div.results {
-            (table(&summary.headings(), rows))
-            dl.status {
-                @for line in &summary.lines {
-                    dt { (line.label) } dd { (badge(line.validity)) } dd { (line.text) }
-                }
-            }
+        section #results {
+            h2 { "Results" }
+            // Without a failure, the page starts with the headline.
+            @if summary.lead().is_some() { p { (title(summary.exit)) ": " (summary.headline) "." } }
+            (notes(report, |topic| matches!(topic, Topic::Result)))
+            @if !summary.rows.is_empty() { (table(&summary.headings(), rows)) }
+            (status_lines(summary, |line| !line.is_coverage))
         }
     }
 }
 
-/// Returns the style class of a result. Known findings do not get the color of a valid result.
-pub(super) fn status_class(exit: Exit) -> Validity {
-    match exit {
-        Exit::Known => Validity::Unknown,
-        _ => exit.validity(),
+/// Renders what the run has and has not tested.
+fn coverage_section(report: &Report<'_>) -> Markup {
+    html! {
+        section #coverage {
+            h2 { "Coverage" }
+            (status_lines(&report.summary, |line| line.is_coverage))
+            (notes(report, |topic| matches!(topic, Topic::Coverage | Topic::CrashPoints)))
+        }
+    }
+}
+
+fn status_lines(summary: &Summary, is_wanted: impl Fn(&StatusLine) -> bool) -> Markup {
+    html! {
+        dl.status {
+            @for line in summary.lines.iter().filter(|line| is_wanted(line)) {
+                dt { (line.label) } dd { (badge(line.validity)) } dd { (line.text) }
+            }
+        }
     }
 }
 
@@ -245,7 +236,8 @@ mod tests {
                 assert!(!page.contains(word), "the page contains {word:?}");
             }
             for link in page.split("href=\"").skip(1) {
-                assert!(link.starts_with('#'), "a link leaves the page: {link:.30}");
+                let is_inside = link.starts_with('#') || link.starts_with("data:text/plain;");
+                assert!(is_inside, "a link leaves the page: {link:.30}");
             }
         }
     }
@@ -292,12 +284,25 @@ mod tests {
     }
 
     #[test]
-    fn header_shows_defects_and_the_stop_reason_once() {
+    fn page_starts_with_one_sentence_its_proof_and_the_command_and_ends_with_coverage() {
         let mut sample = Sample::violated();
         sample.verdict.interrupted = Some("stop-reason".into());
         let page = sample.render(html);
-        let header = &page[..page.find("</header>").unwrap()];
-        assert!(header.contains("read_leader_local") && header.contains("stop-reason"));
+
+        let parts = [
+            "n3 returned 1 for key 3",
+            "class=\"drawing\"",
+            "ordeal run --seed 7",
+            "download=\"plan.toml\"",
+            "read_leader_local",
+            "</header>",
+            "id=\"results\"",
+            "id=\"timeline\"",
+            "id=\"coverage\"",
+        ];
+        let positions = parts.map(|part| page.find(part).expect(part));
+        assert!(positions.is_sorted(), "{positions:?}");
+        assert_eq!(page.matches("n3 returned 1 for key 3").count(), 1);
         assert_eq!(page.matches("stop-reason").count(), 1);
     }
 

@@ -10,7 +10,7 @@ use super::response::{Voice, key, node, response, time};
 use super::term::{Statement, term};
 use super::transaction::steps;
 use super::value::brief;
-use crate::checks::diagnosis::{Proof, Subject, prove, written};
+use crate::checks::diagnosis::{Proof, Subject, illegal_result, prove, written};
 use crate::finding::anomaly_kind::AnomalyKind;
 use crate::finding::details;
 use ordeal_checker::finding::Anomaly;
@@ -162,18 +162,30 @@ impl<'a> Narrator<'_, 'a> {
         response(operation, self.subject, self.voice)
     }
 
-    /// States that no order of the operations explains the `blamed` result. If the search for an
-    /// order failed at another operation, the sentence names that one too.
+    /// States that no order of the operations explains the illegal result. If the checker has
+    /// `blamed` an earlier operation, the sentence names that one too.
     fn unexplained(&self, blamed: &'a Operation) -> Claim<'a> {
-        let blocked = details::first_blocked(self.anomaly);
-        let mut others = self.witnesses.iter().copied().filter(|it| *it != blamed);
-        let blocked = others.find(|it| Some(it.invocation.index) == blocked);
+        let witness = |index| {
+            self.witnesses
+                .iter()
+                .find(|it| it.invocation.index == index)
+        };
+        let acknowledged = |index| Some(witness(index)?.success()?.time);
+        let illegal = illegal_result(self.anomaly, acknowledged).and_then(witness);
+        let illegal = illegal.copied().unwrap_or(blamed);
 
-        let results = std::iter::once(blamed).chain(blocked);
+        let is_earlier = blamed != illegal
+            && details::blamed_count(self.anomaly) > 0
+            && blamed
+                .completed()
+                .is_some_and(|end| Some(end) <= illegal.completed());
+        let earlier = is_earlier.then_some(blamed);
+
+        let results = earlier.into_iter().chain([illegal]);
         let results = Vec::from_iter(results.map(|it| self.response(it))).join(", and ");
-        let object = key(blamed);
+        let object = key(illegal);
         let text = format!("{results}, which no order of the operations on {object} explains");
-        Claim::new(&AnomalyKind::NotLinearizable, &text, blamed, blocked)
+        Claim::new(&AnomalyKind::NotLinearizable, &text, illegal, earlier)
     }
 
     /// States how `proof` shows that the result of `observer` is impossible.

@@ -1,6 +1,7 @@
 //! Renders `summary.md`, for CI job summaries and other Markdown viewers.
 
 use super::Report;
+use super::next_step::next_step;
 use super::sentence::{outcomes, title};
 use super::summary::{Summary, status};
 use crate::output::printable;
@@ -59,6 +60,9 @@ pub(crate) fn markdown(report: &Report<'_>) -> String {
     let fence = fence(run.reproduce);
     let command = printable::line(run.reproduce);
     let _ = write!(out, "\n### Reproduce\n\n{fence}sh\n{command}\n{fence}\n");
+    if let Some(step) = next_step(report) {
+        let _ = writeln!(out, "\nNext: {}", escaped(&step.to_string()));
+    }
     out
 }
 

@@ -163,8 +163,8 @@ fn lane(
             div.track {
                 div class={ "bar " (bar_class) }
                     style={ "left:" (percent(left)) ";width:" (percent(right - left)) } {}
-                div.words style={ (side) ":" (percent(position)) } {
-                    strong { (title) } " " span.note { (note) }
+                div class={ "words " (side) } style={ "--gap:" (percent(position)) } {
+                    span { strong { (title) } " " span.note { (note) } }
                 }
             }
         }

@@ -84,6 +84,8 @@ impl Sample {
             shards: &[],
             clocks: &self.clocks,
             nodes: &self.nodes,
+            node_count: self.nodes.len(),
+            options: &[],
             plan: &self.plan,
             facts: &self.facts,
             directory: "results/runs/latest",

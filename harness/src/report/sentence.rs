@@ -32,6 +32,14 @@ pub(super) fn title(exit: Exit) -> &'static str {
     }
 }
 
+/// Returns the style class of a result. Known findings do not get the color of a valid result.
+pub(super) fn status_class(exit: Exit) -> Validity {
+    match exit {
+        Exit::Known => Validity::Unknown,
+        _ => exit.validity(),
+    }
+}
+
 /// Returns the phrase that follows the [`title`] of a run.
 pub(super) fn headline(verdict: &Verdict) -> String {
     let has_failed = |check: Check| failed(&verdict.progress).any(|found| check.produced(found));

@@ -7,7 +7,9 @@
 //! older version stored it, its stored summary is shown instead.
 
 mod coverage;
+mod durability;
 mod hints;
+mod origin;
 
 use super::anomaly_text::AnomalyText;
 use super::sentence::{
@@ -16,11 +18,12 @@ use super::sentence::{
 use crate::finding::axis::Axis;
 use crate::finding::check::Check;
 use crate::finding::details;
-use crate::finding::facts::{Baseline, Effect, EpisodeRef, Outages};
+use crate::finding::facts::{Baseline, Effect, Outages};
 use crate::verdict::{AxisVerdict, Exit, Verdict};
 use coverage::{coverage_line, crash_points_note};
+use durability::durability_line;
 use ordeal_checker::finding::{Counts, Finding};
-use ordeal_checker::render::{counted, grouped};
+use ordeal_checker::render::grouped;
 use ordeal_checker::verdict::Validity;
 use serde::Deserialize;
 
@@ -62,7 +65,7 @@ pub(super) enum Topic {
     /// What the run did and did not test.
     Coverage,
     CrashPoints,
-    /// What the user may have to change. It is never shortened.
+    /// What the user may have to change or must not miss. It is never shortened.
     Advice,
 }
 
@@ -107,6 +110,8 @@ pub(super) struct StatusLine {
     pub(super) validity: Validity,
     pub(super) text: String,
     pub(super) essential: Essential,
+    /// Whether it says what was tested, instead of how the target behaved.
+    pub(super) is_coverage: bool,
 }
 
 /// Returns the word that tables use for `validity`.
@@ -136,7 +141,11 @@ impl Summary {
         notes.extend(unchecked_note(Axis::Consistency, consistency));
         notes.extend(unchecked_note(Axis::Durability, durability));
 
-        let mut lines = Vec::from_iter(durability_line(durability, consistency));
+        let mut lines = Vec::from_iter(durability_line(
+            durability,
+            consistency,
+            Some(&verdict.progress),
+        ));
         lines.push(axis_line(Axis::Progress, &verdict.progress));
         lines.extend(verdict.coverage.findings.iter().filter_map(coverage_line));
         // `all_axes` starts with the axes that every verdict has. Each further one gets a line.
@@ -173,14 +182,17 @@ impl Summary {
         let ranked = rank(axes.clone());
         let listed = ranked.iter().take(HISTORY_ANOMALIES_MAX);
         let texts = listed.map(|(axis, _, anomaly)| AnomalyText::verbatim(*axis, anomaly));
+        let unchecked = axes.filter_map(|(axis, result)| unchecked_note(axis, result));
         Summary {
             exit,
             exit_code: None,
             headline: history_headline(exit, consistency, durability),
-            notes: Vec::from_iter(axes.filter_map(|(axis, result)| unchecked_note(axis, result))),
+            notes: Vec::from_iter(unchecked.chain(final_reads_advice(consistency))),
             subject,
             rows: rows(name, consistency, durability),
-            lines: Vec::from_iter(durability.and_then(|axis| durability_line(axis, consistency))),
+            lines: Vec::from_iter(
+                durability.and_then(|axis| durability_line(axis, consistency, None)),
+            ),
             anomalies: texts.collect(),
             anomaly_count: ranked.len(),
         }
@@ -281,25 +293,18 @@ fn notes(verdict: &Verdict) -> Vec<Note> {
 
     let names = verdict.defects.join(", ");
     let defects = format!("{names} (seeded, so a violation is expected)");
-    let episode = |EpisodeRef { number, theme }: &EpisodeRef| {
-        format!("{number} ({theme}); episode.toml in the run directory has only this episode")
-    };
 
     let findings = [&verdict.consistency, &verdict.progress].map(|axis| &axis.findings);
     let hint = findings.into_iter().flatten().find(|found| is_hint(found));
 
     let causes = [
-        ("exec", own_commands.map(|commands| commands.to_string())),
         ("defects", (!verdict.defects.is_empty()).then_some(defects)),
-        ("episode", verdict.episode.as_ref().map(episode)),
+        ("episode", origin::episodes(verdict)),
         ("clusters", clusters(verdict)),
     ];
-    let early_stop = present(("early stop", verdict.interrupted.clone()));
-    let early_stop = early_stop.map(|note| note.about(Topic::Coverage));
 
     let qualifications = [
         ("hint", hint.map(|hint| hint.details.to_string())),
-        ("documented", documented_loss(verdict)),
         ("losses", permitted_losses(verdict)),
         ("excused", excuses(verdict, Effect::Excused)),
         ("undecided", excuses(verdict, Effect::Undecided)),
@@ -308,11 +313,22 @@ fn notes(verdict: &Verdict) -> Vec<Note> {
             "converged",
             verdict.convergence.map(|outcome| outcome.to_string()),
         ),
+    ];
+    // These say that a violation may be no bug, so every reader must see them.
+    let doubts = [
+        ("exec", own_commands.map(|commands| commands.to_string())),
+        ("documented", documented_loss(verdict)),
         ("disks", ignored_sync_warning(verdict)),
     ];
 
     let mut notes = Vec::from_iter(causes.into_iter().filter_map(present));
-    notes.extend(early_stop);
+    notes.extend(origin::early_stop(verdict));
+    notes.extend(
+        doubts
+            .into_iter()
+            .filter_map(present)
+            .map(|note| note.about(Topic::Advice)),
+    );
     notes.extend(qualifications.into_iter().filter_map(present));
     notes
 }
@@ -346,6 +362,18 @@ fn snapshot_advice(verdict: &Verdict) -> Option<Note> {
     (!has_failed).then(|| Note::from(("snapshots", advice)).about(Topic::Advice))
 }
 
+/// Says how to mark the final reads of a history that has none. A run marks its own.
+fn final_reads_advice(consistency: &AxisVerdict) -> Option<Note> {
+    let mut outcomes = consistency
+        .findings
+        .iter()
+        .filter_map(details::outcome_name);
+    let advice = "once the system has converged, read from every node, and mark those reads with \
+                  :final? true or \"phase\":\"final\"";
+    let is_needed = outcomes.any(|name| name == "no_final_reads");
+    is_needed.then(|| Note::from(("advice", advice.to_owned())).about(Topic::Advice))
+}
+
 /// Returns a note with `label`, if there is a `text`.
 fn present((label, text): (&'static str, Option<String>)) -> Option<Note> {
     Some(Note::from((label, text?)))
@@ -365,7 +393,7 @@ fn documented_loss(verdict: &Verdict) -> Option<String> {
 
 /// Returns a warning if a violation may be a false alarm: the simulated disks ignored a kind of
 /// sync, and a candidate fault destroyed data.
-fn ignored_sync_warning(verdict: &Verdict) -> Option<String> {
+pub(super) fn ignored_sync_warning(verdict: &Verdict) -> Option<String> {
     let mut candidates = verdict
         .groups
         .iter()
@@ -513,59 +541,10 @@ fn axis_line(axis: Axis, result: &AxisVerdict) -> StatusLine {
         label: axis.name(),
         validity: result.validity,
         text: result.summary.clone(),
+        is_coverage: false,
         essential: match axis {
             Axis::Trace => Essential::InValidRuns,
             _ => Essential::Never,
         },
     }
-}
-
-/// Adds up the lost writes of all workloads, and appends findings that the sum does not explain.
-fn durability_line(axis: &AxisVerdict, consistency: &AxisVerdict) -> Option<StatusLine> {
-    let counts = |finding: &Finding| finding.counts.lost.zip(finding.counts.acknowledged);
-    let totals = axis.findings.iter().filter_map(counts);
-    let add = |(lost, acknowledged): (u64, u64), (more_lost, more_acknowledged)| {
-        (
-            lost.saturating_add(more_lost),
-            acknowledged.saturating_add(more_acknowledged),
-        )
-    };
-    let Some((lost, acknowledged)) = totals.reduce(add) else {
-        return (!is_unchecked(axis)).then(|| axis_line(Axis::Durability, axis));
-    };
-
-    let writes = counted(acknowledged, "acknowledged write");
-    // The counts cover only the writes that a final read has tested.
-    let mut parts = vec![match (lost, acknowledged) {
-        (0, 0) => "the final reads tested no write".to_owned(),
-        _ => format!("{} of {writes} missing in the final reads", grouped(lost)),
-    }];
-
-    // The final reads see only the last value of a register. If a register is not linearizable, "0
-    // missing" could mislead, so the line says what the count cannot show.
-    let is_register = |finding: &Finding| Check::Linearizability.produced(finding);
-    let mut findings = consistency.findings.iter();
-    if lost == 0
-        && findings.any(|finding| is_register(finding) && finding.validity == Validity::Invalid)
-    {
-        parts.push("these cannot show a write that was lost and then overwritten".to_owned());
-    }
-
-    for finding in &axis.findings {
-        let is_covered_by_sum = match (finding.validity, counts(finding)) {
-            _ if details::is_permitted(finding) => false,
-            (Validity::Valid, counts) => counts.is_some() || finding.workload.is_some(),
-            (Validity::Invalid, Some((lost, _))) => lost > 0,
-            _ => false,
-        };
-        if !is_covered_by_sum {
-            let workload = finding.workload.as_ref();
-            let prefix = workload.map_or(String::new(), |name| format!("{name}: "));
-            parts.push(format!("{prefix}{}", finding.details));
-        }
-    }
-    Some(StatusLine {
-        text: parts.join("; "),
-        ..axis_line(Axis::Durability, axis)
-    })
 }

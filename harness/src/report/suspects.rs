@@ -8,10 +8,9 @@
 use super::RunView;
 use super::fault_view::FaultView;
 use super::figure::{at, listed};
-use crate::finding::facts::{Incident, Link};
-use ordeal_checker::render::counted;
+use crate::finding::facts::{Incident, Link, Window};
 
-/// The number of candidates that a sentence, a sequence or a diagram shows.
+/// The number of candidates that are shown from an older verdict, which names no nearest ones.
 const SHOWN_MAX: usize = 3;
 
 /// The faults that have to do with one incident, in order of their start.
@@ -21,6 +20,8 @@ pub(super) struct Suspects {
     pub(super) proven: Vec<FaultView>,
     /// The faults that were in effect during the incident's window.
     pub(super) candidates: Vec<FaultView>,
+    /// The few candidates that are nearest to the incident, and its likely cause.
+    nearest: Vec<FaultView>,
 }
 
 impl Suspects {
@@ -30,18 +31,28 @@ impl Suspects {
         let joined = run.joined_faults;
         let views = |ids: &[u32]| {
             let view = |id: &u32| joined.iter().chain(run.faults).find(|it| it.id == *id);
-            ids.iter().filter_map(view).cloned().collect()
+            Vec::from_iter(ids.iter().filter_map(view).cloned())
         };
+
+        let candidates = views(&incident.candidates);
+        let mut nearest = candidates.clone();
+        if incident.nearest.is_empty() {
+            nearest.drain(..candidates.len().saturating_sub(SHOWN_MAX));
+        } else {
+            let is_likely = |id| incident.likely_cause == Some(id);
+            nearest.retain(|fault| incident.nearest.contains(&fault.id) || is_likely(fault.id));
+        }
         Suspects {
             proven: views(&incident.proven_faults()),
-            candidates: views(&incident.candidates),
+            candidates,
+            nearest,
         }
     }
 
-    /// Returns the cause, or else the first candidates.
+    /// Returns the cause, or else the nearest candidates.
     pub(super) fn shown(&self) -> &[FaultView] {
         if self.proven.is_empty() {
-            &self.candidates[..self.candidates.len().min(SHOWN_MAX)]
+            &self.nearest
         } else {
             &self.proven
         }
@@ -89,12 +100,50 @@ impl Suspects {
             (from, to) if from == to => format!("at {to}"),
             (from, to) => format!("between {from} and {to}"),
         };
-        let more = self.candidates.len() - shown.len();
-        let others = (more > 0).then(|| counted(more, "later fault"));
-        Some(match &Vec::from_iter(shown.into_iter().chain(others))[..] {
-            [] => format!("It went wrong {period}, when no fault was in effect."),
-            faults => format!("It went wrong {period}. In effect: {}.", listed(faults)),
-        })
+        if self.candidates.is_empty() {
+            return Some(format!("It went wrong {period}, when no fault was active."));
+        }
+        let faults = self.describe_nearest(window, incident.likely_cause);
+        Some(format!("It went wrong {period}.{faults}"))
+    }
+
+    /// Lists the nearest candidates by their relation to `window`, in sentences that each start
+    /// with a space. A fault that has ended is a candidate until its nodes have served again.
+    fn describe_nearest(&self, window: Window, likely_cause: Option<u32>) -> String {
+        let mut text = String::new();
+        let (mut active, mut ended) = (Vec::new(), Vec::new());
+        for fault in &self.nearest {
+            if likely_cause == Some(fault.id) {
+                text = format!(
+                    " Likely cause: {}, during which a request to a node without a majority \
+                     succeeded.",
+                    named(fault)
+                );
+            } else if let Some(end) = fault.end().filter(|end| *end < window.to) {
+                let list = if end < window.from {
+                    &mut ended
+                } else {
+                    &mut active
+                };
+                let start = at(fault.start().unwrap_or(fault.planned));
+                list.push(format!("{} from {start} to {}", fault.label(), at(end)));
+            } else {
+                let start = at(fault.start().unwrap_or(fault.planned));
+                active.push(format!("{} since {start}", fault.label()));
+            }
+        }
+
+        let label = match self.candidates.len() {
+            count if count > self.nearest.len() => format!("The nearest of {count} faults"),
+            _ if likely_cause.is_some() => "Other faults".to_owned(),
+            _ => "Faults at that time".to_owned(),
+        };
+        for (label, faults) in [(label.as_str(), active), ("Ended shortly before", ended)] {
+            if !faults.is_empty() {
+                text = format!("{text} {label}: {}.", listed(&faults));
+            }
+        }
+        text
     }
 }
 

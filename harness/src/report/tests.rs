@@ -135,9 +135,9 @@ fn stored_reports_name_the_commit_of_ordeal() {
 }
 
 #[test]
-fn worst_verdict_fits_in_thirty_lines() {
+fn long_verdict_keeps_every_failed_row_and_whole_clauses() {
     let mut sample = routed();
-    let long = Finding::new("", Validity::Valid, &"many words ".repeat(200)).details;
+    let long = Finding::new("", Validity::Valid, &"some more words; ".repeat(200)).details;
     let mut finding = sample.verdict.consistency.findings[0].clone();
     (finding.details, finding.anomalies[0].details) = (long.clone(), long);
     for count in [1, 3, 12, 40] {
@@ -147,8 +147,10 @@ fn worst_verdict_fits_in_thirty_lines() {
         });
         sample.verdict.consistency = AxisVerdict::of(findings.collect());
         let text = sample.render(text);
+        assert_eq!(text.matches("FAILED").count(), count, "{text}");
+        assert!(text.lines().count() <= 30.max(count + 14), "{text}");
         assert!(
-            text.lines().count() <= 30 && text.contains("In effect"),
+            text.contains("Likely cause") && !text.contains('…'),
             "{text}"
         );
         assert!(

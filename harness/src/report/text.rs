@@ -1,16 +1,17 @@
 //! Renders a verdict for the terminal.
 //!
 //! A verdict must fit on one screen, and a valid one on half of that. It is therefore rendered with
-//! less and less detail until it does. A [`Brevity`] says which details remain.
+//! less and less detail until it does. A [`Brevity`] says which details remain. A paragraph is
+//! shortened only by whole clauses, and a failed check is never left out, so the limit is a goal.
 
 mod brevity;
+mod clauses;
 
-use super::figure::at;
+use super::next_step::next_step;
 use super::sentence::{outcomes, title};
 use super::summary::{Essential, Note, Row, StatusLine, Summary, Topic, status};
 use super::{Report, RunView};
 use crate::output::printable;
-use crate::output::shell::shell_quote;
 use crate::verdict::Exit;
 use brevity::Brevity;
 use ordeal_checker::render::grouped;
@@ -29,6 +30,12 @@ const LINES_MAX: usize = 30;
 /// The maximum number of lines of the verdict of a valid run.
 const VALID_LINES_MAX: usize = LINES_MAX / 2;
 
+/// The number of lines after which even a single clause is cut off. Only a node's output is that
+/// long.
+const CLAUSE_LINES_MAX: usize = 5;
+/// The number of lines up to which the sentences about the first anomaly are always shown whole.
+const LEAD_LINES: usize = 8;
+
 /// The anomalies that a text describes.
 #[derive(Clone, Copy)]
 struct AnomalyLimit<'a> {
@@ -44,8 +51,8 @@ struct CheckLine<'a> {
     text: &'a str,
 }
 
-/// Renders the verdict of a run in at most [`LINES_MAX`] lines. The last is the command that
-/// repeats the run.
+/// Renders the verdict of a run in about [`LINES_MAX`] lines. It ends with the command that
+/// repeats the run, and for a failure with the next step.
 pub(crate) fn text(report: &Report<'_>) -> String {
     let summary = &report.summary;
     let footer = footer(report);
@@ -67,7 +74,7 @@ pub(crate) fn text(report: &Report<'_>) -> String {
             break;
         }
     }
-    clip(&text, body_lines_max) + "\n" + &footer
+    text + "\n" + &footer
 }
 
 /// Renders the verdict of a run with all of its checks and explained anomalies.
@@ -82,10 +89,7 @@ pub(crate) fn full_text(report: &Report<'_>) -> String {
 /// Renders the totals of a run, and the paths and commands with which to continue.
 fn footer(report: &Report<'_>) -> String {
     let RunView {
-        verdict,
-        directory,
-        program,
-        ..
+        verdict, directory, ..
     } = report.run;
 
     let mut lines = Vec::new();
@@ -94,21 +98,8 @@ fn footer(report: &Report<'_>) -> String {
     }
     lines.push(("operations", outcomes(verdict)));
     lines.push(("report", format!("{directory}/report.html")));
-
-    let time = verdict.groups.first().and_then(|group| group.first.time);
-    if let Some(time) = time
-        && report.summary.lead().is_some()
-        && report.run.logs.has_times()
-    {
-        let time = at(time).replace(' ', "");
-        let directory = shell_quote(directory);
-        lines.push((
-            "logs",
-            format!("{program} logs {directory} --around {time}"),
-        ));
-    }
-
     lines.push(("reproduce", report.run.reproduce.to_owned()));
+    lines.extend(next_step(report).map(|step| ("next", step.to_string())));
     footer_lines(&lines)
 }
 
@@ -142,9 +133,14 @@ fn body(summary: &Summary, brevity: Brevity, limit: AnomalyLimit<'_>) -> String 
     let mut blocks = vec![wrap("", &headline)];
 
     let mut anomalies = anomaly_blocks(summary, brevity, limit);
-    // The lead is the sentence about the first anomaly. It may always take five lines.
+    // The lead is the sentence about the first anomaly.
     if let Some(lead) = summary.lead() {
-        blocks.push(clip(&wrap("", lead), brevity.anomaly_lines().max(5)));
+        blocks.push(shortened(
+            "",
+            lead,
+            brevity.anomaly_lines().max(LEAD_LINES),
+            "",
+        ));
         // The sequence of events continues the lead, so the anomalies then precede the checks.
         if !summary.anomalies[0].sequence.is_empty() {
             blocks.append(&mut anomalies);
@@ -175,7 +171,7 @@ fn notes(summary: &Summary, brevity: Brevity) -> String {
             _ => brevity.other_lines().max(2),
         };
         if !is_hidden {
-            block += &clip(&wrap(&margin(label), text), lines_max);
+            block += &shortened(&margin(label), text, lines_max, "; see the report for more");
         }
     }
     block
@@ -212,7 +208,7 @@ fn check_blocks(summary: &Summary, brevity: Brevity) -> Vec<String> {
         blocks.push(table(summary, &rows, brevity));
     }
 
-    let passed_workloads = merged_rows(&merged);
+    let passed_workloads = merged_rows(&merged, brevity);
     let mut shown = Vec::from_iter(&passed_workloads);
     // A status line is shown, dropped or merged with the other undecided ones.
     let mut undecided = Vec::new();
@@ -257,6 +253,9 @@ fn without_run_directory(word: &str) -> String {
 
 /// Renders the first anomalies, and says where the others are.
 fn anomaly_blocks(summary: &Summary, brevity: Brevity, limit: AnomalyLimit<'_>) -> Vec<String> {
+    if brevity >= Brevity::OnlyLead && summary.lead().is_some() {
+        return Vec::new();
+    }
     let is_brief = brevity >= Brevity::BriefAnomalies;
     let mut blocks = Vec::new();
     for (number, mut paragraphs) in summary.anomaly_paragraphs(limit.max) {
@@ -286,7 +285,7 @@ fn anomaly_blocks(summary: &Summary, brevity: Brevity, limit: AnomalyLimit<'_>) 
 
     let more = summary.anomalies_after(limit.max);
     if more > 0 && more < summary.anomaly_count {
-        let text = format!("… and {} more in {}", grouped(more), limit.source);
+        let text = format!("and {} more in {}", grouped(more), limit.source);
         blocks.push(anomaly_paragraph("", &text, brevity));
     }
 
@@ -308,8 +307,21 @@ fn anomaly_paragraph(label: &str, text: &str, brevity: Brevity) -> String {
     let words = words
         .iter()
         .map(|word| printable::excerpt(word, word_chars));
-    let text = wrap(&margin(label), &Vec::from_iter(words).join(" "));
-    clip(&text, brevity.anomaly_lines())
+    let text = Vec::from_iter(words).join(" ");
+    shortened(&margin(label), &text, brevity.anomaly_lines(), "")
+}
+
+/// Wraps as many clauses of `text` as fit into `lines_max` lines after `prefix`, and at least one.
+/// If any are left out, `sequel` follows.
+fn shortened(prefix: &str, text: &str, lines_max: usize, sequel: &str) -> String {
+    let mut wrapped = wrap(prefix, text);
+    for beginning in clauses::beginnings(text) {
+        if wrapped.lines().count() <= lines_max {
+            break;
+        }
+        wrapped = wrap(prefix, &format!("{beginning}{sequel}"));
+    }
+    clip(&wrapped, lines_max.max(CLAUSE_LINES_MAX))
 }
 
 /// Returns the first `max` lines of `text`, and marks the last if there were more.
@@ -325,8 +337,9 @@ fn clip(text: &str, max: usize) -> String {
     format!("{full}{last:.width$}…\n", width = COLUMNS - 1)
 }
 
-/// Names the workloads of `rows`, which passed, by the property that they were checked for.
-fn merged_rows(rows: &[&Row]) -> Option<StatusLine> {
+/// Names the workloads of `rows`, which passed, by the property that they were checked for. If
+/// checks have few lines, it omits the properties, so that no workload is left out instead.
+fn merged_rows(rows: &[&Row], brevity: Brevity) -> Option<StatusLine> {
     let mut properties = Vec::from_iter(rows.iter().map(|row| &row.property));
     properties.sort();
     properties.dedup();
@@ -336,12 +349,17 @@ fn merged_rows(rows: &[&Row]) -> Option<StatusLine> {
         let names = Vec::from_iter(names.map(|row| row.name.as_str()));
         format!("{} for {property}", names.join(", "))
     });
-    let list = parts.reduce(|all, part| format!("{all}; {part}"))?;
+    let mut list = parts.reduce(|all, part| format!("{all}; {part}"))?;
+    let lines = wrap(&" ".repeat(2 * INDENT), &format!("00 checked: {list}"));
+    if lines.lines().count() > brevity.other_lines() {
+        list = Vec::from_iter(rows.iter().map(|row| row.name.as_str())).join(", ");
+    }
     Some(StatusLine {
         label: "workloads",
         validity: Validity::Valid,
         text: format!("{} checked: {list}", rows.len()),
         essential: Essential::Always,
+        is_coverage: false,
     })
 }
 
@@ -362,6 +380,7 @@ fn merged_lines(lines: &[&StatusLine]) -> Option<StatusLine> {
         validity,
         text,
         essential: Essential::Never,
+        is_coverage: false,
     })
 }
 
@@ -392,7 +411,7 @@ fn table(summary: &Summary, rows: &[&Row], brevity: Brevity) -> String {
         let cells = format!(
             "{name:<name_width$}{property:<property_width$}   {operations:>count_width$}   "
         );
-        clip(&wrap(&cells, result), lines_max)
+        shortened(&cells, result, lines_max, "")
     });
     lines.collect()
 }
@@ -404,10 +423,7 @@ fn status_lines(checks: &[CheckLine<'_>], brevity: Brevity) -> String {
     let lines = checks.iter().map(|check| {
         let label = margin(&format!("{} ", printable::line(check.label)));
         let prefix = format!("{label}{:<width$}   ", status(check.validity));
-        clip(
-            &wrap(&prefix, check.text),
-            brevity.check_lines(check.validity),
-        )
+        shortened(&prefix, check.text, brevity.check_lines(check.validity), "")
     });
     lines.collect()
 }

@@ -16,6 +16,7 @@ use crate::checks::invariants;
 use crate::evidence::RunRecord;
 use crate::finding::anomaly_kind::AnomalyKind;
 use crate::finding::facts::NodeEventKind;
+use crate::finding::facts::named_as_nodes;
 use crate::finding::known::KnownEntry;
 use crate::finding::signature::Signature;
 use crate::plan::Plan;
@@ -178,6 +179,7 @@ fn check_events(
             && let Some(violation) = reader.report().violations.into_iter().find(is_new)
         {
             let node = violation.step.source.parse().expect("sources are nodes");
+            let violation = named_as_nodes(&violation);
             let description = format!("{} {}", violation.member, violation.fact);
             stream.publish(node, NodeEventKind::TraceViolation { description });
             alerts = None;

@@ -19,7 +19,8 @@ use super::tasks::Tasks;
 use crate::checks::{Circumstances, Symptom};
 use crate::config::version;
 use crate::evidence::{NodeExit, RequestedExit};
-use crate::finding::facts::ActiveFaults;
+use crate::finding::axis::Axis;
+use crate::finding::facts::{ActiveFaults, LiveViolation};
 use crate::plan::Plan;
 use crate::time::clock::{RunClock, nanos};
 use administration::Administration;
@@ -289,7 +290,7 @@ fn exit_handler(
         let is_new = is_crash && !cluster.revival.is_known(&exit.process);
         if is_new && let Some(violation) = &violation {
             // Only the first violation is kept.
-            let _ = violation.set(format!("{node} crashed"));
+            let _ = violation.set(LiveViolation::on(Axis::Progress, format!("{node} crashed")));
         }
     })
 }

@@ -394,7 +394,11 @@ impl NodeObserver {
         if digest != self.last_digest
             && let Some((index, text)) = &digest
         {
-            let conflict = self.digests.lock().record(&self.group, node, *index, text);
+            let now = self.stream.clock().now();
+            let conflict = self
+                .digests
+                .lock()
+                .record(&self.group, node, *index, text, now);
             if let Some(event) = conflict {
                 self.stream.publish(node, event);
             }

@@ -14,6 +14,8 @@ use super::injection_context::InjectionContext;
 use super::session::run_session;
 use crate::checks::{Circumstances, outage};
 use crate::finding::anomaly_kind::AnomalyKind;
+use crate::finding::axis::Axis;
+use crate::finding::facts::LiveViolation;
 use crate::plan::{Plan, PlannedWorkers};
 use crate::timeline::PlayedEpisode;
 use ordeal_nemesis::Node;
@@ -217,8 +219,9 @@ impl EpisodeListener for StepRunner<'_> {
         let episode = PlayedEpisode::of(&record);
         let is_violation = outage(&episode, self.forbids_outages()).is_some_and(is_certain);
         if is_violation {
+            let description = format!("an outage in {}", record.theme);
             // This fails if the run already has a violation, which then stays the reason.
-            let _ = violation.set(format!("an outage in {}", record.theme));
+            let _ = violation.set(LiveViolation::on(Axis::Progress, description));
         }
 
         episodes.lock().push(record);

@@ -7,6 +7,8 @@
 use super::live::Live;
 use crate::checks::diagnosis::{early_kinds, may_become};
 use crate::finding::anomaly_kind::AnomalyKind;
+use crate::finding::axis::Axis;
+use crate::finding::facts::LiveViolation;
 use crate::finding::known::{KnownEntry, side_effects};
 use ordeal_checker::finding::Finding;
 use ordeal_checker::history::Event;
@@ -20,8 +22,8 @@ use tokio::sync::SetOnce;
 /// The size of the history up to which violations are diagnosed, in bytes.
 const HISTORY_BYTES_MAX: usize = 64 << 20;
 
-/// The description of the first definite violation, which tasks can wait for.
-pub(crate) type FirstViolation = Arc<SetOnce<String>>;
+/// The first definite violation, which tasks can wait for.
+pub(crate) type FirstViolation = Arc<SetOnce<LiveViolation>>;
 
 /// Starts a thread that feeds events to `watcher`, and returns the sender for those events. The
 /// thread exits at the first error or new violation, or when the sender is dropped.
@@ -39,9 +41,9 @@ pub(super) fn watch(
         let mut results = events.iter().map(|event| watcher.observe(event));
         match results.find_map(Result::transpose) {
             None => {}
-            Some(Ok(description)) => {
+            Some(Ok(violation)) => {
                 // Only the first violation is kept.
-                let _ = first_violation.set(description);
+                let _ = first_violation.set(violation);
             }
             Some(Err(error)) => live.log(
                 "warning",
@@ -86,8 +88,8 @@ impl Watcher {
         }
     }
 
-    /// Consumes the next `event`, and returns the description of a new violation if there is one.
-    fn observe(&mut self, mut event: Event) -> Result<Option<String>, HistoryError> {
+    /// Consumes the next `event`, and returns a new violation if there is one.
+    fn observe(&mut self, mut event: Event) -> Result<Option<LiveViolation>, HistoryError> {
         // An anomaly names its events by index, but they get theirs only when they are stored.
         event.index = self.count;
         self.count += 1;
@@ -110,7 +112,11 @@ impl Watcher {
 
         let mut anomalies = finding.anomalies.iter().zip(self.kinds(&finding));
         let new = anomalies.find(|(_, kind)| !self.may_be_known(kind, &finding));
-        Ok(new.map(|(anomaly, _)| anomaly.details.to_string()))
+        Ok(new.map(|(anomaly, _)| LiveViolation {
+            axis: Axis::Consistency,
+            workload: finding.workload.clone(),
+            description: anomaly.details.to_string(),
+        }))
     }
 
     /// Returns the kind of each anomaly of `finding`, with a diagnosis if that is possible.

@@ -58,6 +58,11 @@ impl Interval {
         self.start <= time && time <= self.last()
     }
 
+    /// Returns how far `time` lies before or after the period.
+    pub(crate) fn distance_to(self, time: Time) -> Duration {
+        Duration::from_nanos(time.0.abs_diff(time.clamp(self.start, self.last()).0))
+    }
+
     /// Returns true if all of `other` lies within this period.
     pub(crate) fn covers(self, other: Interval) -> bool {
         self.start <= other.start && other.last() <= self.last()

@@ -228,11 +228,9 @@ impl Display for Eventual {
                 let (invalid, keys) = (grouped(keys_invalid), counted(keys, "key"));
                 write!(f, "{invalid} of {keys} {verb} not eventually consistent")
             }
-            Eventual::NoFinalReads => f.write_str(
-                "nothing to check: no final read succeeded after the last write; once the system \
-                 has converged, read from every node and mark those reads with :final? true or \
-                 \"phase\":\"final\"",
-            ),
+            Eventual::NoFinalReads => {
+                f.write_str("nothing to check: no final read succeeded after the last write")
+            }
             Eventual::LateWrite => f.write_str(
                 "undecided: the history is linearizable, but a write took effect during the final \
                  reads; wait longer before them",

@@ -17,7 +17,11 @@ use ordeal_checker::finding::Anomaly;
 use ordeal_checker::history::Time;
 use ordeal_nemesis::Shape;
 use ordeal_nemesis::internal::{ActionSpec, majority};
+use std::cmp::Reverse;
 use std::path::Path;
+
+/// The number of candidates that reports list.
+const NEAREST_MAX: usize = 3;
 
 /// Returns the ids of the `faults` that were in effect at some time in `window`.
 pub(super) fn candidates(window: Interval, faults: &[Fault], witnesses: &Witnesses) -> Vec<u32> {
@@ -40,6 +44,17 @@ pub(super) fn candidates(window: Interval, faults: &[Fault], witnesses: &Witness
         }
     }
     ids
+}
+
+/// Returns the ids of the few `candidates` that were active nearest to `focus`, nearest first.
+/// Among those that were active at that moment, the latest comes first.
+pub(super) fn nearest(candidates: &[&Fault], focus: Time) -> Vec<u32> {
+    let mut sorted = candidates.to_vec();
+    sorted.sort_by_key(|fault| {
+        let distance = fault.active().map(|active| active.distance_to(focus));
+        (distance, Reverse(fault.start()))
+    });
+    Vec::from_iter(sorted.iter().take(NEAREST_MAX).map(|fault| fault.id))
 }
 
 /// Returns the only one of `candidates` that evidence ties to the anomaly of `scene`, in a cluster

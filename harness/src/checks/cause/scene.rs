@@ -13,7 +13,7 @@
 //! *observer* is the operation that returned the illegal result.
 
 use super::witnesses::{Witness, Witnesses};
-use crate::checks::diagnosis::{Diagnosis, Subject};
+use crate::checks::diagnosis::{Diagnosis, Subject, illegal_result};
 use crate::finding::anomaly_kind::AnomalyKind;
 use crate::finding::axis::Axis;
 use crate::finding::details;
@@ -75,6 +75,17 @@ impl<'a> Scene<'a> {
         }
     }
 
+    /// Returns the moment near which the cause most likely acted.
+    ///
+    /// That is `time`, except for a loss. If a blackout at 60 s destroys every write, the first one
+    /// is from 0 s, but writes survive again only from 61 s on.
+    pub(super) fn focus(&self) -> Time {
+        match self.effect {
+            Effect::Loss { next_survivor } => next_survivor.min(self.window.to).max(self.time),
+            Effect::Conflict | Effect::Failure(_) => self.time,
+        }
+    }
+
     /// Returns this scene of a lost or duplicated write, whose effect `first` has shown earlier.
     pub(super) fn first_seen_in(&self, first: &Scene<'a>) -> Self {
         let window = Window {
@@ -95,13 +106,14 @@ impl<'a> Scene<'a> {
         witnesses: &'a Witnesses,
     ) -> Option<Self> {
         // Move the observer to the front. A proof already lists it first. Without a proof, it is
-        // the operation at which the checker's search for an order was blocked, and operations that
-        // completed later are irrelevant. For a stale read, it is the read, so writes sort last.
+        // the operation at which the history became illegal, and operations that completed later
+        // are irrelevant. For a stale read, it is the read, so writes sort last.
         let is_unproved = diagnosis.proved_by.is_empty();
-        let blocked = details::first_blocked(diagnosis.anomaly).filter(|_| is_unproved);
-        if let Some(blocked) = blocked.and_then(|index| witnesses.get(index)) {
-            operations.retain(|it| it.index != blocked.index && it.completed <= blocked.completed);
-            operations.insert(0, blocked);
+        let acknowledged = |index| Some(witnesses.get(index).filter(|it| it.is_ok)?.completed);
+        let illegal = illegal_result(diagnosis.anomaly, acknowledged).filter(|_| is_unproved);
+        if let Some(illegal) = illegal.and_then(|index| witnesses.get(index)) {
+            operations.retain(|it| it.index != illegal.index && it.completed <= illegal.completed);
+            operations.insert(0, illegal);
         } else if diagnosis.kind == AnomalyKind::StaleRead || diagnosis.kind.is_final_state() {
             operations.sort_by_key(|it| it.writes());
         }
@@ -195,7 +207,7 @@ impl<'a> Scene<'a> {
             began = (last_served.into_iter().chain(silent_since)).fold(began, Time::min);
         }
 
-        let mut from = began;
+        let mut from = began.min(details::since(anomaly).unwrap_or(to));
         for node in nodes {
             if let Some(start) = previous_start(node, Interval::new(began, to), timeline) {
                 from = from.min(start);

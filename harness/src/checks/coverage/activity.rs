@@ -76,8 +76,10 @@ impl<'a> Activity<'a> {
     /// Counts `invocation` if it is a read that was sent to a superseded leader.
     pub(super) fn record(&mut self, invocation: &Event) {
         let recipient = operation::node(invocation);
+        // At the end of a period, the node has already reported that it no longer leads.
+        let is_within = |it: Interval| it.start <= invocation.time && invocation.time < it.last();
         let is_superseded = (self.superseded.iter())
-            .any(|(node, periods)| Some(*node) == recipient && periods.contains(invocation.time));
+            .any(|(node, periods)| Some(*node) == recipient && periods.iter().any(is_within));
         if is_superseded && self.kinds.kind(&invocation.f, &invocation.value) == Kind::Read {
             self.reads_at_old_leader += 1;
         }

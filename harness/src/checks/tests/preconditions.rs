@@ -286,7 +286,8 @@ fn violations_are_undecided_only_if_starved_nodes_did_not_converge() {
         [(1, 99, undecided), (0, 99, violated), (1, 5, violated)]
     {
         expect(expected, |run| {
-            run.own = Some([(); 2].map(|()| Finding::new("*", Validity::Invalid, &"")));
+            let lag = json!({ "certain": 0, "possible_lag": 1 });
+            run.own = Some([(); 2].map(|()| Finding::new("*", Validity::Invalid, &lag)));
             let record = run.record();
             record.convergence =
                 parse(json!({ "elapsed_ms": 150_000, "differing_reads": differing_reads }));

@@ -60,6 +60,12 @@ pub(crate) enum NodeEventKind {
         digest: String,
         other: Node,
         other_digest: String,
+        /// The last index at which the node's digest equaled that of another node.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        agreed_index: Option<u64>,
+        /// The time at which that was seen.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        since: Option<Time>,
     },
     /// The node leads with these committed `voters`, but no request added or removed `member`.
     UnrequestedMembership { member: Node, voters: Vec<Node> },

@@ -89,6 +89,12 @@ pub(crate) struct Incident {
     /// The ids of the faults that were in effect during `window`, in order of their start.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) candidates: Vec<u32>,
+    /// The few candidates that reports list, starting with the one nearest to the incident.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) nearest: Vec<u32>,
+    /// The candidate that would be the `cause` if the history named the nodes that answered.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) likely_cause: Option<u32>,
     /// The only candidate that evidence ties to the incident.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) cause: Option<Cause>,
@@ -125,6 +131,37 @@ impl Incident {
     pub(crate) fn proven_faults(&self) -> Vec<u32> {
         let by_evidence = || Vec::from_iter(self.cause.as_ref().map(|cause| cause.fault));
         self.necessary.clone().unwrap_or_else(by_evidence)
+    }
+}
+
+/// The first violation that was noticed while a run lasted.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct LiveViolation {
+    pub(crate) axis: Axis,
+    /// The workload whose check noticed it. In a mix of workloads, it is one of the parts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) workload: Option<String>,
+    pub(crate) description: String,
+}
+
+impl LiveViolation {
+    /// Returns a violation that belongs to no workload.
+    pub(crate) fn on(axis: Axis, description: String) -> Self {
+        LiveViolation {
+            axis,
+            workload: None,
+            description,
+        }
+    }
+
+    /// Returns true if `incident` can be this violation, as the final checks report it.
+    pub(crate) fn may_be(&self, incident: &Incident) -> bool {
+        if self.axis.is_about_history() {
+            let is_same_workload = self.workload.is_none() || self.workload == incident.workload;
+            incident.axis.is_about_history() && is_same_workload
+        } else {
+            incident.axis == self.axis
+        }
     }
 }
 

@@ -4,7 +4,9 @@
 //! A protocol event is a step that a node reports about itself, such as a vote or a commit.
 
 use ordeal_checker::history::Time;
+use ordeal_checker::internal::named_by_sources;
 use ordeal_checker::protocol::{Invariant, Kind, Need, Situation, Violation};
+use ordeal_nemesis::Node;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -79,8 +81,28 @@ pub(crate) struct TraceViolation {
     /// The time at which a run read that line.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) time: Option<Time>,
+    /// The time at which it read the latest earlier step that this one contradicts. A step of the
+    /// same node is preferred.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) since: Option<Time>,
     #[serde(flatten)]
     pub(crate) violation: Violation,
+}
+
+impl TraceViolation {
+    /// Returns the violation with its members named as nodes, if it is from a run.
+    pub(crate) fn named(&self) -> Violation {
+        named_as_nodes(&self.violation)
+    }
+}
+
+/// Returns `violation` with its members named as nodes, if nodes reported the events.
+pub(crate) fn named_as_nodes(violation: &Violation) -> Violation {
+    let mut violation = violation.clone();
+    violation
+        .sources
+        .retain(|_, source| source.parse::<Node>().is_ok());
+    named_by_sources(&violation)
 }
 
 /// The kind of property that an invariant expresses.

@@ -62,11 +62,19 @@ impl Display for NodeEvent {
                 digest,
                 other,
                 other_digest,
-            } => write!(
-                f,
-                "{node} reported the digest {digest} for index {index} at {time}, but {other} \
-                 reported {other_digest}"
-            ),
+                agreed_index,
+                ..
+            } => {
+                write!(
+                    f,
+                    "{node} reported the digest {digest} for index {index} at {time}, but {other} \
+                     reported {other_digest}"
+                )?;
+                match agreed_index {
+                    Some(index) => write!(f, "; the digests last agreed at index {index}"),
+                    None => Ok(()),
+                }
+            }
             NodeEventKind::UnrequestedMembership { member, voters } => write!(
                 f,
                 "{node} led with the voters {} at {time}, but no request explains the change of \

@@ -25,7 +25,7 @@ impl Display for TraceSummary {
                 self.write_situations(f)?;
             }
             TraceOutcome::Violated { first, truncated } => {
-                write!(f, "{} {}", first.violation.member, first.detail)?;
+                write!(f, "{} {}", first.named().member, first.detail)?;
                 if self.safety_violations > 1 {
                     let at_least = if *truncated { "at least " } else { "" };
                     let count = grouped(self.safety_violations);
@@ -89,13 +89,29 @@ impl Display for TraceGap {
     }
 }
 
+impl TraceViolation {
+    /// Says by which names the quoted events call the nodes, if those are others.
+    pub(crate) fn legend(&self) -> Option<String> {
+        let sources = self.named().sources.into_iter();
+        let mut pairs = Vec::from_iter(sources.map(|(name, node)| format!("{node} is {name}")));
+        pairs.sort();
+        (!pairs.is_empty()).then(|| format!("In the events, {}.", pairs.join(", ")))
+    }
+}
+
 /// Displays the sentence, and then one line for each event that proves it.
 impl Display for TraceViolation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let violation = &self.violation;
+        let violation = self.named();
         write!(f, "{violation}.")?;
+        if let Some(divergence) = &violation.divergence {
+            write!(f, " {divergence}")?;
+        }
 
         let mut events = violation.proof.iter().chain([&violation.step]);
-        events.try_for_each(|event| write!(f, "\n{event}"))
+        events.try_for_each(|event| write!(f, "\n{event}"))?;
+        self.legend()
+            .iter()
+            .try_for_each(|legend| write!(f, "\n{legend}"))
     }
 }

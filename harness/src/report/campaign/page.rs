@@ -3,7 +3,8 @@
 use super::{CampaignView, commands, report_of, result_of, tally, word};
 use crate::campaign::{CaseOutcome, Combination, Group};
 use crate::report::figure::length_ms;
-use crate::report::html::{document, status_class};
+use crate::report::html::document;
+use crate::report::sentence::status_class;
 use crate::report::table::{TableRow, cells, figure, table};
 use maud::{Markup, html};
 use ordeal_checker::render::{counted, grouped};

@@ -6,7 +6,7 @@
 use super::{encode_path, wrap_page};
 use crate::campaign::{Absence, StoredCampaign, Summary, Trend};
 use crate::finding::signature::Signature;
-use crate::report::html::status_class;
+use crate::report::sentence::status_class;
 use crate::report::sentence::title;
 use maud::{Markup, html};
 use ordeal_checker::render::counted;

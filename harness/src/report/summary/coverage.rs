@@ -51,6 +51,7 @@ pub(super) fn coverage_line(finding: &Finding) -> Option<StatusLine> {
         validity: finding.validity,
         text,
         essential,
+        is_coverage: true,
     })
 }
 

@@ -6,7 +6,7 @@ use ordeal_checker::verdict::Validity;
 const UNLIMITED: usize = usize::MAX;
 
 /// How much of a verdict is left out. Each level also omits everything that the earlier ones omit,
-/// so code tests for a level with `>=`.
+/// so code tests for a level with `>=`. A paragraph exceeds its lines if its first clause does.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Brevity {
     Full,
@@ -36,11 +36,13 @@ pub(super) enum Brevity {
     OneLinePerFailure,
     /// Each paragraph about the anomaly takes one line.
     OneLinePerParagraph,
+    /// Only the opening sentences describe the anomaly.
+    OnlyLead,
 }
 
 impl Brevity {
     /// The levels that the verdict of a run is tried at, from the longest to the shortest.
-    pub(super) const LEVELS: [Brevity; 13] = [
+    pub(super) const LEVELS: [Brevity; 14] = [
         Brevity::ShortWords,
         Brevity::MergedRows,
         Brevity::BriefAnomalies,
@@ -54,6 +56,7 @@ impl Brevity {
         Brevity::OneAnomaly,
         Brevity::OneLinePerFailure,
         Brevity::OneLinePerParagraph,
+        Brevity::OnlyLead,
     ];
 
     /// Returns the maximum number of anomalies in the verdict of a run.

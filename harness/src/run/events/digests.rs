@@ -4,6 +4,7 @@
 //! state, so two different digests for one index show that they have diverged.
 
 use crate::finding::facts::NodeEventKind;
+use ordeal_checker::history::Time;
 use ordeal_nemesis::Node;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,6 +16,8 @@ const INDEXES_MAX: usize = 100_000;
 pub(in crate::run) struct Digests {
     /// For each group and index, the first digest and the node that reported it.
     first: BTreeMap<String, BTreeMap<u64, (Node, String)>>,
+    /// For each group and node, the last index and time at which its digest equaled another's.
+    agreed: BTreeMap<(String, Node), (u64, Time)>,
     /// The nodes that have diverged. Their later digests would only repeat that.
     diverged: BTreeSet<Node>,
     /// The number of digests that were compared with another node's.
@@ -30,6 +33,7 @@ impl Digests {
         node: Node,
         index: u64,
         digest: &str,
+        time: Time,
     ) -> Option<NodeEventKind> {
         let by_index = self.first.entry(group.to_owned()).or_default();
         if by_index.len() > INDEXES_MAX {
@@ -44,14 +48,23 @@ impl Digests {
         }
 
         if other_digest == digest {
+            if *other != node {
+                for agreeing in [node, *other] {
+                    self.agreed
+                        .insert((group.to_owned(), agreeing), (index, time));
+                }
+            }
             return None;
         }
         let is_first_divergence = self.diverged.insert(node);
+        let (agreed_index, since) = self.agreed.get(&(group.to_owned(), node)).copied().unzip();
         is_first_divergence.then(|| NodeEventKind::Divergence {
             index,
             digest: digest.to_owned(),
             other: *other,
             other_digest: other_digest.clone(),
+            agreed_index,
+            since,
         })
     }
 }
@@ -71,7 +84,9 @@ mod tests {
             ("a", 4, 6, "x"),
         ];
         let conflicts = reports.map(|(group, node, index, digest)| {
-            digests.record(group, Node(node), index, digest).is_some()
+            digests
+                .record(group, Node(node), index, digest, Time(0))
+                .is_some()
         });
         assert_eq!(conflicts, [false, false, false, false, true]);
         assert_eq!(digests.compared, 2);

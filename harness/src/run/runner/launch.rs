@@ -8,6 +8,8 @@ use super::context::RunContext;
 use super::monitors::Monitors;
 use crate::checks::Symptom;
 use crate::evidence::RunRecord;
+use crate::finding::axis::Axis;
+use crate::finding::facts::LiveViolation;
 use crate::finding::facts::NodeEventKind;
 use crate::finding::signature::Signature;
 use crate::plan::{FaultSource, Pacing, Plan};
@@ -175,8 +177,12 @@ fn violation_watcher(setting: &RunSetting, cluster: Arc<ClusterView>) -> Subscri
         // A correct node may log an error under some faults, such as a failing disk.
         let may_be_excused = || cluster.mortality.lock().may_excuse(Symptom::Report(event));
         if event.kind.is_violation() && !may_be_excused() {
+            let axis = match event.kind {
+                NodeEventKind::TraceViolation { .. } => Axis::Trace,
+                _ => Axis::Assertions,
+            };
             // Only the first violation is kept.
-            let _ = violation.set(event.to_string());
+            let _ = violation.set(LiveViolation::on(axis, event.to_string()));
         }
     })
 }

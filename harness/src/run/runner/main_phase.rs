@@ -11,6 +11,7 @@ use super::prompt;
 use super::workers::Workers;
 use crate::config::span::Span;
 use crate::evidence::RunRecord;
+use crate::finding::facts::LiveViolation;
 use crate::finding::facts::{DiskUse, LostFiles, OwnCommands};
 use crate::plan::FaultSource;
 use crate::run::error::RunError;
@@ -30,6 +31,7 @@ const ABANDONED: &str = "stopped at an outage";
 #[derive(Default)]
 pub(super) struct MainRecord {
     interrupted: Option<String>,
+    live_violation: Option<LiveViolation>,
     limit: Option<Span>,
     is_time_up: bool,
     episodes: Vec<EpisodeRecord>,
@@ -45,6 +47,7 @@ impl MainRecord {
     /// Moves the results into `record`.
     pub(super) fn store(self, record: &mut RunRecord) {
         record.interrupted = self.interrupted;
+        record.live_violation = self.live_violation;
         record.limit = self.limit;
         record.is_time_up = self.is_time_up;
         record.episodes = self.episodes;
@@ -146,7 +149,9 @@ impl<'r, 'a> MainPhase<'r, 'a> {
                 record.interrupted = Some(SIGNALED.to_owned());
             }
             violation = stopping_violation(run) => {
-                record.interrupted = Some(format!("stopped at the first violation: {violation}"));
+                let reason = format!("stopped at the first violation: {}", violation.description);
+                record.interrupted = Some(reason);
+                record.live_violation = Some(violation);
             }
         }
         Ok(())
@@ -215,9 +220,9 @@ impl<'r, 'a> MainPhase<'r, 'a> {
 
 /// Waits for the first violation and announces it. Returns it if it ends the main phase, and never
 /// returns otherwise.
-async fn stopping_violation(run: &RunContext<'_>) -> String {
+async fn stopping_violation(run: &RunContext<'_>) -> LiveViolation {
     let violation = run.setting.violation.wait().await;
-    run.live.announce_violation(violation);
+    run.live.announce_violation(&violation.description);
 
     // Programs that the user ran from the prompt are not in the history, and may be the cause.
     if let Some(interaction) = &run.setting.interaction

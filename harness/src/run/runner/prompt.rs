@@ -49,7 +49,7 @@ pub(super) async fn pause_if_violated(
         return Ok(false);
     }
 
-    run.live.announce_violation(violation);
+    run.live.announce_violation(&violation.description);
     let clock = run.deadline_clock.clone();
     let stop_workers = run.control.stop.clone();
     let stop_run = move || {

@@ -14,6 +14,8 @@ use super::probers::Probers;
 use super::workers::Workers;
 use crate::checks::{Circumstances, Symptom};
 use crate::evidence::NodeExit;
+use crate::finding::axis::Axis;
+use crate::finding::facts::LiveViolation;
 use crate::plan::{Pace, PlannedWorkers};
 use crate::run::error::RunError;
 use crate::run::restart_requests::RestartRequests;
@@ -194,7 +196,8 @@ impl<'r, 'a> WarmUp<'r, 'a> {
         if let Some(crash) = self.run.deployed.deaths().into_iter().find(is_new_crash) {
             let reason = format!("{} crashed during the warm-up", crash.process.node);
             // Only the first violation is kept.
-            let _ = self.run.setting.violation.set(reason);
+            let violation = LiveViolation::on(Axis::Progress, reason);
+            let _ = self.run.setting.violation.set(violation);
             self.run.has_early_crash = true;
         }
     }
