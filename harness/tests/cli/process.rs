@@ -154,7 +154,8 @@ fn node_that_stalls_after_a_backward_step_is_restarted() {
 fn sidecar_stops_after_the_main_process() {
     let output = stop_with_sidecar("echo sidecar; exit 1");
     assert_exit(&output, 0);
-    assert_eq!(stdout(&output), "main\nsidecar\n");
+    let recorded = "ordeal launch: a sidecar ended during the stop: sidecar with 1";
+    assert_eq!(stdout(&output), format!("main\nsidecar\n{recorded}\n"));
 }
 
 fn sidecar_that_crashes_during_a_stop_fails_the_node() {

@@ -13,6 +13,7 @@ use std::{
 };
 
 use nix::sys::signal::{SigSet, SigmaskHow, Signal};
+use ordeal_nemesis::process::internal::Irregularity;
 use ordeal_nemesis::{
     Node,
     process::{Lifecycle, NodeCommand, ProcessError, SpawnOptions, State},
@@ -39,6 +40,7 @@ pub(crate) fn cases() -> Vec<Case> {
         Inside kill_during_the_report_of_a_crash_does_not_hide_it,
         Inside kill_after_a_survived_report_is_expected,
         Inside kill_of_a_silent_survivor_is_expected,
+        Inside irregular_stops_are_recorded,
         Inside pause_does_not_count_as_surviving_a_report,
         Inside faults_reach_detached_descendants,
         Inside faults_work_after_the_main_thread_exits,
@@ -282,6 +284,42 @@ fn kill_of_a_silent_survivor_is_expected(sandbox: &Sandbox) {
     std::thread::sleep(Duration::from_millis(1100));
     node.processes.kill(N1).unwrap();
     node.assert_no_deaths();
+
+    let [exit] = &node.processes.irregular_exits()[..] else {
+        panic!("the report was not recorded");
+    };
+    assert_eq!(exit.irregularity, Irregularity::SurvivedReport);
+}
+
+fn irregular_stops_are_recorded(sandbox: &Sandbox) {
+    let server = |line: String| {
+        format!("trap 'echo {line}; exit 0' TERM; echo ready; while :; do sleep 0.1; done")
+    };
+    let detached = "setsid sh -c 'sleep 0.2; echo ready; exec sleep 600' &".to_owned();
+    for (text, expected) in [
+        (server("bye".to_owned()), None),
+        (
+            server(Irregularity::stop_code_line(3)),
+            Some(Irregularity::DeclaredStopCode),
+        ),
+        (
+            server(Irregularity::sidecar_line("proxy", 1)),
+            Some(Irregularity::StoppedSidecar),
+        ),
+        (detached, Some(Irregularity::DetachedServer)),
+    ] {
+        let node = Single::new(sandbox, &script(&text));
+        node.start();
+        node.processes.stop(N1, Duration::from_secs(30)).unwrap();
+        node.assert_no_deaths();
+
+        let exits = node.processes.irregular_exits();
+        assert_eq!(
+            exits.first().map(|exit| exit.irregularity),
+            expected,
+            "{text}"
+        );
+    }
 }
 
 fn pause_does_not_count_as_surviving_a_report(sandbox: &Sandbox) {

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use ordeal_checker::internal::named_by_sources;
 use ordeal_checker::protocol::Invariant::{self, *};
-use ordeal_checker::protocol::{Situation, quote};
+use ordeal_checker::protocol::{Checker, Situation, quote};
 
 use super::notation::{after_first_commit, by_member, causes, check, events};
 
@@ -303,4 +304,43 @@ fn dangerous_situations_are_counted() {
     let quiet = check(&after_first_commit(""));
     assert_eq!(quiet.situations.values().sum::<u64>(), 0);
     assert!(check(&events("1 leader term=1")).situations.is_empty());
+}
+
+#[test]
+fn differing_states_name_their_last_agreement_and_the_steps_since() {
+    let report = check(&after_first_commit(
+        "1 applied index=2 state=6 restored=true
+         2 start term=1 vote=1 entries=1/7; 2 applied index=2 state=7 restored=true",
+    ));
+    let violation = report
+        .violations
+        .iter()
+        .find(|it| it.invariant == SameState);
+    assert_eq!(
+        violation.unwrap().divergence.as_ref().unwrap().to_string(),
+        "The states last agreed after entry 1. Since then, 2 has restarted, and 1 has only applied \
+         entries."
+    );
+}
+
+#[test]
+fn members_can_be_named_by_their_own_sources() {
+    let mut checker = Checker::new();
+    for (name, event) in ["n1", "n2"]
+        .into_iter()
+        .zip(events("7 leader term=1; 8 leader term=1"))
+    {
+        let source = checker.add_source(name);
+        checker
+            .push(source, format!("{event}\n").as_bytes())
+            .unwrap();
+    }
+    let violation = &checker.finish().unwrap().violations[0];
+
+    let named = named_by_sources(violation);
+    assert_eq!(
+        (violation.member.as_str(), named.member.as_str()),
+        ("8", "n2")
+    );
+    assert!(named.fact.to_string().contains("n1"), "{named}");
 }

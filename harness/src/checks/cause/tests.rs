@@ -377,3 +377,43 @@ fn wrong_step_comes_first_unless_a_client_saw_an_anomaly_before() {
     assert_eq!(first_axis(30_000), Axis::Trace);
     assert_eq!(first_axis(10_000), Axis::Consistency);
 }
+
+#[test]
+fn shortened_list_keeps_the_faults_nearest_to_a_crash() {
+    let mut faults = Vec::from_iter([100, 300, 500].map(|at| ("pause n2", "n2", at, at + 50)));
+    faults.push(("power-loss n1", "n1", 4_100, 4_400));
+    assert_eq!(crash("", &faults).nearest, [4_100, 500, 300]);
+}
+
+#[test]
+fn loss_is_nearest_to_the_fault_after_which_writes_survive_again() {
+    let faults = [
+        ("pause n2", "n2", 1_100, 1_200),
+        ("pause n2", "n2", 1_300, 1_400),
+        ("kill all", ALL, 3_500, 3_900),
+        ("pause n2", "n2", 5_700, 5_800),
+    ];
+    let nearest = |survivors: &str| {
+        let adds = "add 1 ok; add 2 ok; add 3 ok; add 4 ok; add 5 ok";
+        let events = events_of(&format!("{adds}; final read-set null {survivors}"));
+        groups_in("set", &events, &faults)[0].first.nearest[0]
+    };
+
+    assert_eq!(
+        nearest("[4,5]"),
+        3_500,
+        "everything before the kill is lost"
+    );
+    assert_eq!(nearest("[2,3,4,5]"), 1_300, "only the first write is lost");
+}
+
+#[test]
+fn cut_is_only_the_likely_cause_if_the_history_names_no_responders() {
+    let events = events_of(STALE_AT_N3);
+    let mut verdict = verdict_of("register", &events);
+    verdict.responders_known = Some(false);
+    let groups = groups_of(&verdict, &events, &[("isolate n3", "n3", 5_900, 6_100)]);
+
+    assert_eq!(groups[0].first.cause, None);
+    assert_eq!(groups[0].first.likely_cause, Some(5_900));
+}

@@ -140,3 +140,17 @@ fn value_that_outlives_a_stale_swap_was_not_rolled_back() {
     };
     assert_eq!((fits("3"), fits("2")), (true, false));
 }
+
+#[test]
+fn legal_operation_at_which_the_search_ended_is_not_the_illegal_result() {
+    let illegal = |can_follow: bool| {
+        let details = serde_json::json!({
+            "blocked": [{ "event": 14, "can_follow": can_follow }],
+            "cycle": [{ "event": 14 }, { "event": 10, "witness": { "event": 37 } }],
+        });
+        let anomaly = Anomaly::new("nonlinearizable", &details).with_events([14, 10, 37, 50]);
+        illegal_result(&anomaly, |index| Some(Time(index)))
+    };
+    assert_eq!(illegal(false), Some(14));
+    assert_eq!(illegal(true), Some(37));
+}

@@ -303,6 +303,35 @@ fn violation_names_the_episode_of_its_window() {
 }
 
 #[test]
+fn window_across_episodes_names_them_all() {
+    // This event is the result of the read at 4.25 s, in the second episode.
+    let mut widened = play("1 consistency.*! coverage.episodes", ["", ""], |run| {
+        run.own = None;
+        run.events[171].value = json!(7);
+    });
+    widened.groups[0].first.window.as_mut().unwrap().from = Time(2500 * MS);
+
+    let mut run = Run::clean();
+    add_episodes(&mut run, ["", ""]);
+    let timeline = crate::timeline::Timeline::of(&run.evidence);
+    crate::checks::episodes::name_episodes(&mut widened, &timeline);
+
+    let numbers = Vec::from_iter(widened.episodes.iter().map(|episode| episode.number));
+    assert_eq!(numbers, [1, 2]);
+    assert_eq!(widened.episode.unwrap().number, 2);
+    let variants = crate::plan::Variants::of(&run.evidence.plan);
+    assert_eq!(
+        variants
+            .with_only_episodes(&numbers)
+            .unwrap()
+            .faults
+            .episodes()
+            .len(),
+        2
+    );
+}
+
+#[test]
 fn stalled_node_names_the_episode_in_which_it_fell_silent() {
     for (ms, number) in [(3000, 1), (5000, 2)] {
         let verdict = play("3 progress.groups! coverage.episodes", ["", ""], |run| {

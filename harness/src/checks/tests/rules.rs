@@ -364,3 +364,14 @@ fn many_known_errors_do_not_hide_a_new_one() {
         Some("checksum mismatch")
     );
 }
+
+#[test]
+fn violated_invariant_is_not_reported_as_an_assertion() {
+    let verdict = expect("0", |run| {
+        run.emit(
+            3000,
+            json!({ "type": "trace_violation", "description": "n2 voted twice" }),
+        );
+    });
+    assert_eq!(verdict.assertions, None);
+}

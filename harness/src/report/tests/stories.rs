@@ -1,11 +1,13 @@
 //! The stories of anomalies that the real checks found in short histories.
 
+use crate::finding::axis::Axis;
+use crate::finding::facts::LiveViolation;
 use crate::report::sample::Sample;
 use crate::report::text;
 use crate::tests::{MS, events_of, verdict_of};
 use crate::timeline::Fault;
 use crate::verdict::AxisVerdict;
-use ordeal_checker::finding::Details;
+use ordeal_checker::finding::{Anomaly, Details, Finding, Validity};
 use ordeal_checker::history::Time;
 use serde_json::json;
 
@@ -158,4 +160,73 @@ fn sentence_sequence_and_figures_have_the_same_operations() {
         let mut in_cycle = explained.cycle.iter().flat_map(|cycle| &cycle.steps);
         assert!(in_cycle.all(|step| step.event.is_none_or(|it| shown.contains(&it))));
     });
+}
+
+#[test]
+fn failed_durability_row_starts_with_its_reason() {
+    let text = run("register", "write 1 ok; final read null 7").render(text);
+    let row = text
+        .lines()
+        .find(|line| line.starts_with("durability"))
+        .unwrap();
+    assert!(
+        row.contains("FAILED") && !row.contains("FAILED   0 of"),
+        "{text}"
+    );
+    assert!(row.contains("unexpected"), "{text}");
+}
+
+#[test]
+fn write_that_another_node_has_is_not_called_missing() {
+    let text = run(
+        "set",
+        "add 5 ok; final read-set null [5]; final read-set null []",
+    )
+    .render(text);
+    assert!(text.starts_with("VIOLATED"), "{text}");
+    assert!(
+        !text.contains("1 of 1 acknowledged write missing"),
+        "{text}"
+    );
+}
+
+#[test]
+fn other_violation_that_stopped_the_run_is_related_to_the_first() {
+    let mut sample = run(
+        "register",
+        "write 1 ok; write 2 ok; read null 1; final read null 2",
+    );
+    let mut crash = Anomaly::new("unplanned_death", &json!({ "time": 3_500 * MS }));
+    crash.nodes = vec!["n2".to_owned()];
+    let mut finding = Finding::new("unplanned_deaths", Validity::Invalid, &"");
+    finding.anomalies = vec![crash];
+    sample.verdict.progress = AxisVerdict::of(vec![finding]);
+    sample.verdict.interrupted = Some("stopped at the first violation".to_owned());
+
+    let mut stopped_by = |axis| {
+        sample.verdict.live_violation = Some(LiveViolation::on(axis, String::new()));
+        sample.render(text)
+    };
+    let related = stopped_by(Axis::Progress);
+    assert!(
+        related.contains("crash at 3.500 s stopped the run; it "),
+        "{related}"
+    );
+    let same = stopped_by(Axis::Consistency);
+    assert!(!same.contains("stopped the run; it "), "{same}");
+}
+
+#[test]
+fn failed_verdict_ends_with_the_step_that_fits_it() {
+    let last_line = |sample: &Sample| sample.render(text).lines().last().unwrap().to_owned();
+    let mut sample = run(
+        "register",
+        "write 1 ok; write 2 ok; read null 1; final read null 2",
+    );
+    sample.faults = vec![fault("isolate n3", 2_900, 3_100)];
+    assert!(last_line(&sample).starts_with("next        ordeal shrink "));
+
+    sample.verdict.responders_known = Some(false);
+    assert!(last_line(&sample).contains("request.node"));
+    assert!(last_line(&Sample::small()).starts_with("reproduce"));
 }
