@@ -135,7 +135,7 @@ fn write_queue(f: &mut Formatter<'_>, queue: &QueueSummary, validity: Validity) 
         (Scope::Durability, _) => write!(f, "{lost} of {elements} lost"),
         (Scope::Contents, _) => write!(
             f,
-            "successful dequeues and drains: {}; {unexpected} unexpected, {duplicated} duplicated",
+            "{unexpected} unexpected, {duplicated} duplicated; successful dequeues and drains: {}",
             grouped(queue.dequeues)
         ),
         (Scope::All, _) => write!(

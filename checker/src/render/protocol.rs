@@ -71,7 +71,7 @@ impl Display for Divergence {
                 f,
                 "The states last agreed after entry {index}. Since then, "
             )?,
-            None => f.write_str("The states never agreed. Since the start, ")?,
+            None => f.write_str("No earlier state was seen to agree. Since the start, ")?,
         }
         let activities = Vec::from_iter(self.activities.iter().map(ToString::to_string));
         write!(f, "{}.", activities.join(", and "))

@@ -31,7 +31,7 @@ use crate::finding::axis::Axis;
 use crate::finding::check::Check;
 use crate::finding::details;
 use crate::finding::facts::{Group, Incident, Window};
-use crate::timeline::{Fault, Timeline};
+use crate::timeline::{Fault, Interval, Timeline};
 use crate::verdict::{Exit, Verdict};
 use damage::Damage;
 use ordeal_checker::finding::Validity;
@@ -123,8 +123,9 @@ fn incident(
     let (mut candidates, mut nearest) = (Vec::new(), Vec::new());
     if let Some(window) = window {
         candidates = evidence::candidates(window.into(), faults, witnesses);
-        let focus = scene.map_or(window.to, Scene::focus);
-        nearest = evidence::nearest(&with_ids(faults, &candidates), focus);
+        let focus = scene.map_or(Interval::at(window.to), Scene::focus);
+        let suspects = with_ids(faults, &candidates);
+        nearest = evidence::nearest(&suspects, focus, window.into(), faults, timeline);
     }
 
     Incident {

@@ -176,7 +176,7 @@ fn candidates(suspects: &Suspects) -> Markup {
     html! {
         @if all.iter().any(|fault| !suspects.shown().contains(fault)) {
             details {
-                summary { (counted(all.len(), "fault")) " may have caused it" }
+                summary { (counted(all.len(), "fault")) " near the time at which it went wrong" }
                 ul { @for fault in all { li { (named(fault)) } } }
             }
         }

@@ -292,8 +292,8 @@ mod tests {
         let parts = [
             "n3 returned 1 for key 3",
             "class=\"drawing\"",
-            "ordeal run --seed 7",
             "download=\"plan.toml\"",
+            "ordeal run --seed 7",
             "read_leader_local",
             "</header>",
             "id=\"results\"",
@@ -302,7 +302,11 @@ mod tests {
         ];
         let positions = parts.map(|part| page.find(part).expect(part));
         assert!(positions.is_sorted(), "{positions:?}");
-        assert_eq!(page.matches("n3 returned 1 for key 3").count(), 1);
+        let before_timeline = &page[..page.find("id=\"timeline\"").unwrap()];
+        assert_eq!(
+            before_timeline.matches("n3 returned 1 for key 3").count(),
+            1
+        );
         assert_eq!(page.matches("stop-reason").count(), 1);
     }
 

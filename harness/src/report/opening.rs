@@ -22,10 +22,16 @@ pub(super) fn opening(report: &Report<'_>) -> Markup {
 
     html! {
         header class=(status_class(summary.exit)) {
-            h1 { span.word { (title(summary.exit)) } " " span.sentence { (sentence) } }
+            h1 {
+                span.word { (title(summary.exit)) } " " (report.run.verdict.target) " · "
+                span.sentence { (sentence) }
+            }
             @if let Some(lead) = lead {
                 figure.proof-of-lead {
                     (proof(&report.run, lead))
+                    @if !lead.witnesses.is_empty() {
+                        p.note { "Bars show the order of events, and are not to scale." }
+                    }
                     @if !lead.text.cause.is_empty() { figcaption { (lead.text.cause) } }
                 }
             }
@@ -55,18 +61,21 @@ fn reproduction(report: &Report<'_>) -> Markup {
         .any(|word| word == "--allow-faults");
     html! {
         dl.reproduce {
-            dt { "Reproduce" }
+            @if !run.plan.is_empty() {
+                dt { "Reproduce" }
+                dd {
+                    "Save " a download="plan.toml" href=(data_url(run.plan)) { "plan.toml" }
+                    " from this page. On Linux, with the build below, run "
+                    code #portable {
+                        "ordeal run plan.toml" @if needs_consent { " --allow-faults" }
+                    }
+                    " " button type="button" hidden data-copy="portable" { "copy" }
+                }
+            }
+            dt { "Where it ran" }
             dd {
                 code #command { (run.reproduce) } " "
                 button type="button" hidden data-copy="command" { "copy" }
-            }
-            @if !run.plan.is_empty() {
-                dt { "Elsewhere" }
-                dd {
-                    "save " a download="plan.toml" href=(data_url(run.plan)) { "plan.toml" }
-                    ", which this page contains, and run "
-                    code { "ordeal run plan.toml" @if needs_consent { " --allow-faults" } }
-                }
             }
             @if let Some(step) = next_step(report) {
                 dt { "Next" }
@@ -113,7 +122,7 @@ fn configuration(run: &RunView<'_>) -> Markup {
         settings.push(("options", run.options.join(", ")));
     }
     if !verdict.defects.is_empty() {
-        settings.push(("seeded defects", verdict.defects.join(", ")));
+        settings.push(("bugs enabled on purpose", verdict.defects.join(", ")));
     }
     settings.extend([
         ("nodes", run.node_count.to_string()),

@@ -20,7 +20,7 @@ pub(super) struct Suspects {
     pub(super) proven: Vec<FaultView>,
     /// The faults that were in effect during the incident's window.
     pub(super) candidates: Vec<FaultView>,
-    /// The few candidates that are nearest to the incident, and its likely cause.
+    /// The few faults that are nearest to the incident, and its likely cause.
     nearest: Vec<FaultView>,
 }
 
@@ -35,13 +35,14 @@ impl Suspects {
         };
 
         let candidates = views(&incident.candidates);
-        let mut nearest = candidates.clone();
+        let mut nearest = views(&incident.nearest);
         if incident.nearest.is_empty() {
-            nearest.drain(..candidates.len().saturating_sub(SHOWN_MAX));
-        } else {
-            let is_likely = |id| incident.likely_cause == Some(id);
-            nearest.retain(|fault| incident.nearest.contains(&fault.id) || is_likely(fault.id));
+            nearest = candidates[candidates.len().saturating_sub(SHOWN_MAX)..].to_vec();
         }
+        nearest.extend(views(incident.likely_cause.as_slice()));
+        nearest.sort_by_key(|fault| (fault.start(), fault.id));
+        nearest.dedup();
+
         Suspects {
             proven: views(&incident.proven_faults()),
             candidates,
@@ -133,12 +134,13 @@ impl Suspects {
             }
         }
 
-        let label = match self.candidates.len() {
-            count if count > self.nearest.len() => format!("The nearest of {count} faults"),
-            _ if likely_cause.is_some() => "Other faults".to_owned(),
-            _ => "Faults at that time".to_owned(),
+        let is_shortened = self.candidates.iter().any(|it| !self.nearest.contains(it));
+        let label = match likely_cause {
+            _ if is_shortened => "The nearest faults",
+            Some(_) => "Other faults",
+            None => "Faults at that time",
         };
-        for (label, faults) in [(label.as_str(), active), ("Ended shortly before", ended)] {
+        for (label, faults) in [(label, active), ("Ended before", ended)] {
             if !faults.is_empty() {
                 text = format!("{text} {label}: {}.", listed(&faults));
             }

@@ -63,7 +63,7 @@ pub(crate) struct Fault {
     pub(crate) nodes: Vec<Node>,
     /// The nodes that it singled out. For a partition, those are the nodes on the smaller side.
     pub(crate) targets: Vec<Node>,
-    /// The nodes that it paused, or whose processes may have exited while it was active.
+    /// The nodes that it tried to pause, or whose processes may have exited under it.
     pub(crate) stopped: Vec<Node>,
     /// The nodes that it terminated, and that ran again by its heal.
     pub(crate) restarted: Vec<Node>,

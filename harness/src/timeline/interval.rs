@@ -58,9 +58,10 @@ impl Interval {
         self.start <= time && time <= self.last()
     }
 
-    /// Returns how far `time` lies before or after the period.
-    pub(crate) fn distance_to(self, time: Time) -> Duration {
-        Duration::from_nanos(time.0.abs_diff(time.clamp(self.start, self.last()).0))
+    /// Returns the length of the gap between the periods, which is zero if they overlap.
+    pub(crate) fn distance_to(self, other: Interval) -> Duration {
+        let gap_from = self.last().min(other.last());
+        Interval::new(gap_from, self.start.max(other.start)).length()
     }
 
     /// Returns true if all of `other` lies within this period.

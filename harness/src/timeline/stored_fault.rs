@@ -53,7 +53,10 @@ impl Fault {
     /// Decodes `report` alone, as is possible during the run. The result lacks what only the end
     /// of the run shows, such as which disks are unused.
     pub(crate) fn of(report: &FaultReport) -> Self {
-        let held = report.window_ns.map(|(a, b)| Interval::from_nanos(a, b));
+        // A fault that every node has rejected was never in place, although it has a stored window.
+        let is_rejected = matches!(report.effect, FaultEffect::Skipped(_)) && report.healed;
+        let window = report.window_ns.filter(|_| !is_rejected);
+        let held = window.map(|(start, end)| Interval::from_nanos(start, end));
         let backoff_ms = dropped(report).and_then(|dropped| dropped.resumed_after_ms);
         let made_up = report.backward_step_end_ns().map(Time);
 
@@ -241,6 +244,13 @@ mod tests {
         assert_eq!(fault.evidence(), "no packets were dropped");
         assert_eq!(fault.held, Some(Interval::from_nanos(25, 55)));
         assert_eq!(fault.active(), Some(Interval::since(Time(25))));
+
+        let rejected = FaultReport {
+            effect: FaultEffect::Skipped("n1 is not running".into()),
+            healed: true,
+            ..report
+        };
+        assert_eq!(Fault::of(&rejected).active(), None);
     }
 
     #[test]

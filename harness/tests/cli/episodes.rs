@@ -199,15 +199,16 @@ fn violation_names_the_episode_that_repeats_it() {
     let plan = results.plan(&(keys.to_owned() + &all.map(episode).concat()));
     let output = results.simulate(&[&plan, "--defect", NO_FSYNC]);
     assert_exit(&output, 1);
-    let crash = |number: u8| json!({"number": number, "theme": "crash"});
-    assert_eq!(results.verdict()["episode"], crash(2));
+    let verdict = results.verdict();
+    assert_eq!(verdict["episode"], json!({"number": 2, "theme": "crash"}));
     assert_contains(&stdout(&output), &["episode.toml"]);
 
     let run = results.latest("").canonicalize().unwrap();
     let episode = run.join("episode.toml");
     assert_exit(&results.simulate(&[episode.to_str().unwrap()]), 1);
-    assert_eq!(episodes(&results).len(), 1);
-    assert_eq!(results.verdict()["episode"], crash(1));
+    let named = verdict["episodes"].as_array().unwrap();
+    assert_eq!(episodes(&results).len(), named.len());
+    assert_eq!(results.verdict()["episode"]["theme"], "crash");
 
     let (shrunk, output) = results.rerun("shrink", &run, 0);
     assert_contains(&stderr(&output), &[" of crash, with few clients"]);

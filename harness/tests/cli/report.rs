@@ -14,7 +14,7 @@ tests! {
     large_report_opens_and_zooms: Benchmark(),
     report_names_the_stale_read_and_its_fault,
     logs_are_merged_on_the_clock_of_the_run,
-    suggested_logs_command_quotes_its_directory,
+    suggested_command_quotes_its_directory,
 }
 
 /// The number of synthetic operations that a large report adds to the recorded run. It is more than
@@ -200,13 +200,13 @@ fn logs_are_merged_on_the_clock_of_the_run() {
     assert_error(&logs(&run, "--around 8s", 64), 64, &["no times"]);
 }
 
-fn suggested_logs_command_quotes_its_directory() {
+fn suggested_command_quotes_its_directory() {
     let (run, parent) = (Run::with(0).with_logs(1, 0), Results::new());
     let directory = parent.at("my run");
     copy_files(run.0.path().to_str().unwrap(), &directory);
 
     let printed = stdout(&ordeal(&["report"]).arg(&directory).exits(0));
-    assert_contains(&printed, &[&format!("logs '{}'", directory.display())]);
+    assert_contains(&printed, &[&format!("shrink '{}'", directory.display())]);
 }
 
 fn assert_large_report_has_every_operation(page: &mut Page) {
@@ -285,8 +285,12 @@ fn assert_narrow_screen_needs_no_horizontal_scrolling(page: &mut Page) {
 fn report_names_the_stale_read_and_its_fault() {
     let run = Run::with(0);
     let page = read(run.report());
-    let lead = page.split("<p class=\"lead\">").nth(1).unwrap();
-    let lead = &lead[..lead.find("</p>").unwrap()];
+    let between = |start: &str, end: &str| {
+        let rest = page.split(start).nth(1).unwrap();
+        &rest[..rest.find(end).unwrap()]
+    };
+    let sentence = between("<span class=\"sentence\">", "</span>");
+    let lead = &format!("{sentence} {}", between("<figcaption>", "</figcaption>"));
     assert_contains(lead, &["n3", "24001", "8.162 s", "isolate leader"]);
     assert_contains(lead, &["22003", "7.446 s"]);
     assert!(page.contains("<tr class=\"impossible\">"));

@@ -12,7 +12,7 @@ use super::scene::{Effect, Scene};
 use super::witnesses::Witnesses;
 use crate::finding::details;
 use crate::finding::facts::{Cause, Link};
-use crate::timeline::{Fault, Interval};
+use crate::timeline::{Fault, Interval, Timeline};
 use ordeal_checker::finding::Anomaly;
 use ordeal_checker::history::Time;
 use ordeal_nemesis::Shape;
@@ -20,7 +20,7 @@ use ordeal_nemesis::internal::{ActionSpec, majority};
 use std::cmp::Reverse;
 use std::path::Path;
 
-/// The number of candidates that reports list.
+/// The number of nearest candidates that reports list, and that of their companions.
 const NEAREST_MAX: usize = 3;
 
 /// Returns the ids of the `faults` that were in effect at some time in `window`.
@@ -46,15 +46,48 @@ pub(super) fn candidates(window: Interval, faults: &[Fault], witnesses: &Witness
     ids
 }
 
-/// Returns the ids of the few `candidates` that were active nearest to `focus`, nearest first.
-/// Among those that were active at that moment, the latest comes first.
-pub(super) fn nearest(candidates: &[&Fault], focus: Time) -> Vec<u32> {
-    let mut sorted = candidates.to_vec();
-    sorted.sort_by_key(|fault| {
+/// Returns the ids of the few faults that a report lists, starting with the one of `candidates`
+/// that was active nearest to `focus`.
+///
+/// Faults act together. Example: a slow disk keeps a write from being durable, and a power loss
+/// then destroys it. So the list also has the faults that share a round or a moment with the
+/// nearest one, if they began within the incident's `window` or before it.
+pub(super) fn nearest(
+    candidates: &[&Fault],
+    focus: Interval,
+    window: Interval,
+    faults: &[Fault],
+    timeline: &Timeline,
+) -> Vec<u32> {
+    // Among the faults that were active during `focus`, the latest comes first.
+    let by_distance = |fault: &&Fault| {
         let distance = fault.active().map(|active| active.distance_to(focus));
         (distance, Reverse(fault.start()))
-    });
-    Vec::from_iter(sorted.iter().take(NEAREST_MAX).map(|fault| fault.id))
+    };
+    let mut listed = candidates.to_vec();
+    listed.sort_by_key(by_distance);
+    listed.truncate(NEAREST_MAX);
+    let Some(&first) = listed.first() else {
+        return Vec::new();
+    };
+
+    let round = timeline.rounds().find(|it| it.faults.contains(&first.id));
+    let mut companions = Vec::new();
+    for fault in faults.iter().filter(|fault| fault.may_have_disturbed()) {
+        let Some(active) = fault.active() else {
+            continue;
+        };
+        let shares_round = round.is_some_and(|round| round.faults.contains(&fault.id));
+        let shares_moment = first.active().is_some_and(|it| it.overlaps(active));
+        let is_listed = listed.iter().any(|other| other.id == fault.id);
+        if (shares_round || shares_moment) && !is_listed && active.start <= window.last() {
+            companions.push(fault);
+        }
+    }
+    companions.sort_by_key(by_distance);
+    companions.truncate(NEAREST_MAX);
+
+    Vec::from_iter(listed.into_iter().chain(companions).map(|fault| fault.id))
 }
 
 /// Returns the only one of `candidates` that evidence ties to the anomaly of `scene`, in a cluster

@@ -75,14 +75,16 @@ impl<'a> Scene<'a> {
         }
     }
 
-    /// Returns the moment near which the cause most likely acted.
+    /// Returns the period in or near which the cause most likely acted.
     ///
     /// That is `time`, except for a loss. If a blackout at 60 s destroys every write, the first one
-    /// is from 0 s, but writes survive again only from 61 s on.
-    pub(super) fn focus(&self) -> Time {
+    /// is from 0 s, but writes survive again only from 61 s on. The period then lasts until 61 s.
+    pub(super) fn focus(&self) -> Interval {
         match self.effect {
-            Effect::Loss { next_survivor } => next_survivor.min(self.window.to).max(self.time),
-            Effect::Conflict | Effect::Failure(_) => self.time,
+            Effect::Loss { next_survivor } => {
+                Interval::new(self.time, next_survivor.min(self.window.to))
+            }
+            Effect::Conflict | Effect::Failure(_) => Interval::at(self.time),
         }
     }
 

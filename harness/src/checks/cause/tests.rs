@@ -417,3 +417,15 @@ fn cut_is_only_the_likely_cause_if_the_history_names_no_responders() {
     assert_eq!(groups[0].first.cause, None);
     assert_eq!(groups[0].first.likely_cause, Some(5_900));
 }
+
+#[test]
+fn fault_that_overlaps_the_nearest_one_is_listed_with_it() {
+    let faults = [
+        ("disk n1: slow-fsync 50ms", "n1", 1_500, 4_150),
+        ("pause n2", "n2", 2_100, 2_200),
+        ("power-loss n1", "n1", 4_100, 4_490),
+        ("pause n2", "n2", 4_200, 4_300),
+        ("pause n3", "n3", 4_350, 4_400),
+    ];
+    assert_eq!(crash("", &faults).nearest, [4_100, 4_350, 4_200, 1_500]);
+}

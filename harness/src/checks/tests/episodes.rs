@@ -313,7 +313,7 @@ fn window_across_episodes_names_them_all() {
 
     let mut run = Run::clean();
     add_episodes(&mut run, ["", ""]);
-    let timeline = crate::timeline::Timeline::of(&run.evidence);
+    let timeline = Timeline::of(&run.evidence);
     crate::checks::episodes::name_episodes(&mut widened, &timeline);
 
     let numbers = Vec::from_iter(widened.episodes.iter().map(|episode| episode.number));

@@ -89,7 +89,8 @@ pub(crate) struct Incident {
     /// The ids of the faults that were in effect during `window`, in order of their start.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) candidates: Vec<u32>,
-    /// The few candidates that reports list, starting with the one nearest to the incident.
+    /// The few faults that reports list: the candidates that are nearest to the incident, nearest
+    /// first, and then the faults that acted together with the first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) nearest: Vec<u32>,
     /// The candidate that would be the `cause` if the history named the nodes that answered.

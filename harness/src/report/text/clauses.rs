@@ -18,7 +18,8 @@ pub(super) fn beginnings(text: &str) -> Vec<&str> {
                 let words = text[clause_start..index].split_whitespace().count();
                 match character {
                     '.' => found.push(&text[..=index]),
-                    ':' if words < PHRASE_WORDS_MIN => {}
+                    // After the first clause, the one before is the better end.
+                    ':' if words < PHRASE_WORDS_MIN || !found.is_empty() => {}
                     _ => found.push(&text[..index]),
                 }
                 clause_start = index + 1;
@@ -39,9 +40,12 @@ mod tests {
         let text = r#"set: lost (a; b) at 1.5 s; 3 of 4 confirmed: "x; y". Done"#;
         let expected = [
             r#"set: lost (a; b) at 1.5 s; 3 of 4 confirmed: "x; y"."#,
-            "set: lost (a; b) at 1.5 s; 3 of 4 confirmed",
             "set: lost (a; b) at 1.5 s",
         ];
         assert_eq!(beginnings(text), expected);
+        assert_eq!(
+            beginnings("3 of 4 confirmed: 3 kills"),
+            ["3 of 4 confirmed"]
+        );
     }
 }
