@@ -1,4 +1,4 @@
-//! Finds when two members last had the same state, and what each has done since.
+//! Finds when two members last had the same state, and the steps of each since then.
 //!
 //! Example: n1 and n2 agree after entry 50. Then n2 restarts, and has another state after entry 51.
 
@@ -53,7 +53,7 @@ impl Milestones {
         });
     }
 
-    /// Returns what `member` did after the `last_match`, until its event `until`.
+    /// Returns the steps of `member` after the `last_match`, until its event `until`.
     pub(super) fn since(&self, member: &str, last_match: Option<LastMatch>, until: At) -> Activity {
         let mut milestones = Vec::new();
         for passed in self.passed.iter().filter(|it| it.line <= until.line) {

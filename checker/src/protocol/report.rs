@@ -94,11 +94,11 @@ pub struct Violation {
 pub struct Divergence {
     /// The last index at which the offender's state equaled that of another member, if it ever did.
     pub agreed_index: Option<u64>,
-    /// What each of the two has done since then.
+    /// The steps of each of the two since then.
     pub activities: Vec<Activity>,
 }
 
-/// What one member has done besides applying entries.
+/// The steps of one member, other than applying entries.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Activity {

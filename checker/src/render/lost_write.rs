@@ -44,16 +44,20 @@ impl Display for SetSummary {
             Scope::Contents => {}
             Scope::All => f.write_str(", ")?,
         }
-        let [stale, unexpected, duplicated] =
-            [self.stale, self.unexpected, self.duplicated].map(grouped);
-        write!(
-            f,
-            "{stale} stale, {unexpected} unexpected, {duplicated} duplicated"
-        )?;
-        match self.scope {
-            Scope::Contents => write!(f, " in {}", counted(self.final_reads, "final read")),
-            _ => Ok(()),
+        let mut counts = [
+            (self.stale, "stale"),
+            (self.unexpected, "unexpected"),
+            (self.duplicated, "duplicated"),
+        ];
+        // The reason for a failure comes first.
+        counts.sort_by_key(|(count, _)| *count == 0);
+        let counts = counts.map(|(count, name)| format!("{} {name}", grouped(count)));
+        f.write_str(&counts.join(", "))?;
+
+        if self.scope == Scope::Contents && self.final_reads > 0 {
+            write!(f, " in {}", counted(self.final_reads, "final read"))?;
         }
+        Ok(())
     }
 }
 

@@ -63,15 +63,20 @@ impl Display for Violation {
     }
 }
 
-/// Displays two sentences: when the states last agreed, and what each member has done since.
+/// Displays two sentences: when the states last agreed, and each member's steps since then.
 impl Display for Divergence {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        if self.activities.len() == 1 {
+            f.write_str("It reported both states itself, at different times. ")?;
+        }
         match self.agreed_index {
             Some(index) => write!(
                 f,
                 "The states last agreed after entry {index}. Since then, "
             )?,
-            None => f.write_str("No earlier state was seen to agree. Since the start, ")?,
+            None => {
+                f.write_str("No state was seen to agree with another member's. Since the start, ")?
+            }
         }
         let activities = Vec::from_iter(self.activities.iter().map(ToString::to_string));
         write!(f, "{}.", activities.join(", and "))

@@ -77,6 +77,12 @@ pub(super) fn name_episodes(verdict: &mut Verdict, timeline: &Timeline) {
     let Some((likeliest, period)) = origin(incident, timeline) else {
         return;
     };
+    // A violation in the warm-up belongs to no episode.
+    let first_start = timeline.episodes.first().map(|first| first.during.start);
+    if Some(period.last()) < first_start {
+        (verdict.episode, verdict.episodes) = (None, Vec::new());
+        return;
+    }
 
     verdict.episode = timeline.episode_at(likeliest).map(PlayedEpisode::reference);
     verdict.episodes = Vec::new();

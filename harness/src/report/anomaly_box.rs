@@ -5,6 +5,7 @@
 
 use super::anomaly::ExplainedAnomaly;
 use super::cycle::cycle;
+use super::fault_view::FaultView;
 use super::figure::{at, millis};
 use super::logs::logs;
 use super::member_logs::member_logs;
@@ -226,7 +227,7 @@ fn timeline_buttons(explained: &ExplainedAnomaly<'_>) -> Markup {
         .suspects
         .proven
         .iter()
-        .filter_map(|fault| fault.start());
+        .filter_map(FaultView::start);
     let times = zoomed.chain(marks[0]).chain(cause).map(millis);
 
     let from_ms = times.clone().fold(f64::MAX, f64::min);

@@ -201,12 +201,12 @@ pub(super) fn sequence(
     // The final reads may reveal a lost or duplicated write long after the damage, and the
     // elections in between are irrelevant. Elections are therefore listed only until shortly after
     // both the write and the shown faults have ended.
-    let heals = faults.iter().filter_map(|fault| fault.end());
+    let heals = faults.iter().filter_map(FaultView::end);
     let until = write.map_or(last, |write| {
         let decided = heals.fold(end(write), Time::max);
         last.min(Time(decided.0.saturating_add(REACTION_NS)))
     });
-    let from = suspects.proven.iter().filter_map(|it| it.start());
+    let from = suspects.proven.iter().filter_map(FaultView::start);
     moments.extend(first_elections(run, from.fold(first, Time::min), until));
 
     moments.sort();

@@ -462,20 +462,29 @@ fn rows(name: &str, consistency: &AxisVerdict, durability: Option<&AxisVerdict>)
         .collect()
 }
 
-/// Returns true if the consistency `finding` of a set or a queue counts lost elements, and the
-/// durability check of its workload has failed. Its row then shows those losses, and must not say
-/// "ok" even though the consistency check itself has passed.
-fn has_reported_losses(finding: &Finding, durability: Option<&AxisVerdict>) -> bool {
-    let mut others = durability.iter().flat_map(|axis| &axis.findings);
-    finding.counts.lost > Some(0)
-        && others
-            .any(|other| other.workload == finding.workload && other.validity == Validity::Invalid)
+/// Returns the failed durability check of the workload of the consistency `finding`, if there is
+/// one. The workload's row must then not say "ok", even if the consistency check has passed.
+fn failed_durability<'a>(
+    finding: &Finding,
+    durability: Option<&'a AxisVerdict>,
+) -> Option<&'a Finding> {
+    // Without a workload, only the count of lost elements connects the two checks.
+    let is_connected = finding.workload.is_some() || finding.counts.lost > Some(0);
+    let mut others = durability?.findings.iter().filter(|_| is_connected);
+    others.find(|other| other.workload == finding.workload && other.validity == Validity::Invalid)
 }
 
 /// Builds the row of one consistency `finding`. `name` labels it if it names no workload.
 fn consistency_row(name: &str, finding: &Finding, durability: Option<&AxisVerdict>) -> Row {
-    let has_losses = has_reported_losses(finding, durability);
-    let counts = level_detail(finding).or_else(|| element_counts(&finding.counts));
+    let losses = failed_durability(finding, durability);
+    let has_losses = losses.is_some();
+    let counts = match losses {
+        // The counts of a set or a queue include its losses.
+        Some(losses) if finding.counts.lost.unwrap_or(0) == 0 => {
+            Some(format!("durability: {}", losses.details))
+        }
+        _ => level_detail(finding).or_else(|| element_counts(&finding.counts)),
+    };
     // The property and the counts fully describe a valid workload. Any other finding shows its
     // summary. That includes one without a workload, which comes from a history file or an
     // older verdict, and whose summary may state an assumption.

@@ -423,7 +423,12 @@ fn status_lines(checks: &[CheckLine<'_>], brevity: Brevity) -> String {
     let lines = checks.iter().map(|check| {
         let label = margin(&format!("{} ", printable::line(check.label)));
         let prefix = format!("{label}{:<width$}   ", status(check.validity));
-        shortened(&prefix, check.text, brevity.check_lines(check.validity), "")
+        let lines_max = brevity.check_lines(check.validity);
+        let sequel = match check.validity {
+            Validity::Invalid => "; see the report",
+            Validity::Valid | Validity::Unknown => "",
+        };
+        shortened(&prefix, check.text, lines_max, sequel)
     });
     lines.collect()
 }

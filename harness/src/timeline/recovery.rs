@@ -24,7 +24,7 @@ pub(crate) struct FinalRecovery {
 
     /// The faults that remained after healing. If there are any, no node was probed.
     pub(crate) unhealed: Option<Unhealed>,
-    /// Whether so many nodes had crashed that the run ended without a probe.
+    /// Whether the run ended without a probe, because too few nodes were left.
     pub(crate) has_died_out: bool,
     /// Whether `--limit` or an outage ended the probe before its bound.
     pub(crate) is_cut_short: bool,

@@ -36,7 +36,7 @@ pub enum Irregularity {
     SurvivedReport,
 }
 
-/// The starts of the lines with which a launcher reports what its own exit code hides.
+/// The starts of the lines with which a launcher reports the exits that its own code hides.
 const DECLARED_STOP_CODE: &str = "ordeal launch: a declared stop code: ";
 const STOPPED_SIDECAR: &str = "ordeal launch: a sidecar ended during the stop: ";
 

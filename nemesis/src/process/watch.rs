@@ -131,7 +131,7 @@ impl Supervisor {
         self.changed.notify_all();
     }
 
-    /// Records what was irregular about a requested stop, whose output starts at the byte offset
+    /// Records the irregularities of a requested stop, whose output starts at the byte offset
     /// `log_from`. `starter` is the status of the command that started a detached server.
     fn note_stop(&self, log_from: u64, starter: Option<ExitStatus>) {
         if let Some(status) = starter {

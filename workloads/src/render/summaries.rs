@@ -146,6 +146,12 @@ const GROUPS_MAX: usize = 3;
 impl Display for RegisterLosses {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let lost = lost_of(self.lost, self.acknowledged, "acknowledged write");
+        // This comes first, because it can be the only reason for a failure.
+        if self.registers_with_unexpected_values > 0 {
+            let registers = counted(self.registers_with_unexpected_values, "register");
+            write!(f, "unexpected final value in {registers}; ")?;
+        }
+
         if self.lost == 0 {
             write!(f, "{lost} in {}", counted(self.registers, "register"))?;
         } else {
@@ -161,14 +167,7 @@ impl Display for RegisterLosses {
         if self.lost_deletes > 0 {
             write!(f, ", including {}", counted(self.lost_deletes, "delete"))?;
         }
-        match self.registers_with_unexpected_values {
-            0 => Ok(()),
-            count => write!(
-                f,
-                "; unexpected final value in {}",
-                counted(count, "register")
-            ),
-        }
+        Ok(())
     }
 }
 

@@ -332,6 +332,21 @@ fn window_across_episodes_names_them_all() {
 }
 
 #[test]
+fn violation_in_the_warm_up_names_no_episode() {
+    let verdict = play(
+        "1 coverage.episodes assertions.assertions!",
+        ["", ""],
+        |run| {
+            run.emit(
+                500,
+                json!({ "type": "log_failure", "line": "", "is_sanitizer": true }),
+            );
+        },
+    );
+    assert_eq!((verdict.episode, verdict.episodes), (None, Vec::new()));
+}
+
+#[test]
 fn stalled_node_names_the_episode_in_which_it_fell_silent() {
     for (ms, number) in [(3000, 1), (5000, 2)] {
         let verdict = play("3 progress.groups! coverage.episodes", ["", ""], |run| {

@@ -91,8 +91,10 @@ fn faults_text(finding: &Finding) -> String {
         .sum();
 
     let total = format!("{} of {} confirmed", grouped(confirmed), grouped(planned));
-    if finding.validity != Validity::Valid {
-        return format!("{total}: {}", finding.details);
+    match finding.validity {
+        Validity::Invalid => return format!("{}; {total}", finding.details),
+        Validity::Unknown => return format!("{total}: {}", finding.details),
+        Validity::Valid => {}
     }
     if planned == 0 {
         return "none planned".to_owned();

@@ -1,7 +1,7 @@
 //! The notes on where a violation came about, and how it relates to the one that stopped the run.
 
 use super::{Note, Topic};
-use crate::finding::facts::{EpisodeRef, Incident};
+use crate::finding::facts::{EpisodeRef, Group, Incident};
 use crate::report::figure::{at, listed};
 use crate::verdict::Verdict;
 
@@ -58,7 +58,7 @@ fn relation_to_live_violation(verdict: &Verdict) -> Option<String> {
     }
 
     let noticed = |incident: &Incident| incident.window.map(|window| window.to);
-    let incidents = others.iter().flat_map(|group| group.incidents());
+    let incidents = others.iter().flat_map(Group::incidents);
     let matching = incidents.filter(|incident| live.may_be(incident));
     let trigger = matching.min_by_key(|it| (noticed(it).is_none(), noticed(it)))?;
 
