@@ -75,7 +75,7 @@ impl Display for Divergence {
                 "The states last agreed after entry {index}. Since then, "
             )?,
             None => {
-                f.write_str("No state was seen to agree with another member's. Since the start, ")?
+                f.write_str("No state was seen to agree with another member's. Since the start, ")?;
             }
         }
         let activities = Vec::from_iter(self.activities.iter().map(ToString::to_string));
