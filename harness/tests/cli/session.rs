@@ -312,5 +312,6 @@ fn python_example_works_without_namespaces() {
     python.args(words(
         "--sandbox unprivileged --workload register --rate 60 --seed 1",
     ));
-    assert_contains(&stdout(&python.exits(0)), &["down", "leader"]);
+    // The example's `expect` step requires a new leader. Its later status may fall in an election.
+    assert_contains(&stdout(&python.exits(0)), &["down", "valid"]);
 }
