@@ -365,10 +365,26 @@ fn threads(pid: i32) -> io::Result<BTreeMap<i32, char>> {
         if let (Some(thread), Some(state)) = (thread, state)
             && !matches!(state, 'Z' | 'X')
         {
-            threads.insert(thread, state);
+            let is_suspended = state == 'D' && awaits_exec_of_child(&entry.path());
+            threads.insert(thread, if is_suspended { 'T' } else { state });
         }
     }
     Ok(threads)
+}
+
+/// Returns true if the sleeping thread with the directory `task` is in a system call that starts a
+/// process. After a `vfork`, it sleeps until the child has executed its program, and cannot take a
+/// SIGSTOP. If that child is stopped first, the thread is as good as stopped.
+fn awaits_exec_of_child(task: &Path) -> bool {
+    let starts_process = |number| match number {
+        #[cfg(target_arch = "x86_64")]
+        libc::SYS_vfork => true,
+        libc::SYS_clone | libc::SYS_clone3 => true,
+        _ => false,
+    };
+    let call = fs::read_to_string(task.join("syscall")).unwrap_or_default();
+    let number = call.split(' ').next().and_then(|word| word.parse().ok());
+    number.is_some_and(starts_process)
 }
 
 /// Returns the fields after the name in `TID (name) S …`. The name may contain parentheses and
@@ -403,6 +419,38 @@ mod tests {
         let in_namespace = [10, 11, 12, 30, 31, 40, 41];
         let tree = descendants(10, INIT, 2, &parents, |pid| in_namespace.contains(&pid));
         assert_eq!(tree, [10, 11, 12, 40, 41].into());
+    }
+
+    #[test]
+    fn parent_that_waits_for_the_exec_of_its_child_counts_as_stopped() {
+        use nix::spawn::{PosixSpawnAttr, PosixSpawnFileActions, posix_spawnp};
+        use nix::{fcntl::OFlag, sys::stat::Mode};
+
+        // The child opens a FIFO before it executes its program, and blocks until that has a writer.
+        let directory = tempfile::tempdir().unwrap();
+        let fifo = directory.path().join("fifo");
+        unistd::mkfifo(&fifo, Mode::S_IRWXU).unwrap();
+        let (sender, parent) = std::sync::mpsc::channel();
+
+        std::thread::scope(|scope| {
+            scope.spawn(|| {
+                sender.send(unistd::gettid().as_raw()).unwrap();
+                let mut actions = PosixSpawnFileActions::init().unwrap();
+                let opened = actions.add_open(0, &fifo, OFlag::O_RDONLY, Mode::empty());
+                opened.unwrap();
+                let attributes = PosixSpawnAttr::init().unwrap();
+                let child = posix_spawnp(c"true", &actions, &attributes, &[c"true"], &[c"A=1"]);
+                let _ = nix::sys::wait::waitpid(child.unwrap(), None);
+            });
+
+            let parent = parent.recv().unwrap();
+            let is_stopped = (0..60_000).any(|_| {
+                std::thread::sleep(Duration::from_millis(1));
+                threads(raw(getpid())).unwrap()[&parent] == 'T'
+            });
+            fs::write(&fifo, "").unwrap();
+            assert!(is_stopped);
+        });
     }
 
     #[test]
