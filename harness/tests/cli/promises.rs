@@ -1,6 +1,6 @@
 //! Systems that promise less than linearizable, durable storage.
 
-use crate::script::{assert_contains, assert_exit, timed};
+use crate::script::{assert_contains, assert_exit, script, timed};
 use crate::{Results, copy_files, edit, prerequisite, stdout, words};
 use serde_json::{Value, json};
 use std::process::Output;
@@ -45,10 +45,13 @@ impl Store {
         self.0.run(&words(&flags))
     }
 
-    /// Runs one node under one `fault`.
+    /// Runs one node under one `fault`, and waits until it serves again.
     fn run_with_fault(&self, fault: &str, flags: &str) -> Output {
-        let settings = "nodes = 1\ntime = '2s'\nrate = 50";
-        let plan = self.0.plan(&timed(settings, &[(500, 100, fault)]));
+        let steps = format!(
+            "wait = 'ok 20'\ninject = '{fault}'\nheal = 'all'\nwait = 'serves $all'\nwait = 'ok 60'"
+        );
+        let settings = "nodes = 1\nrate = 50\nrecovery_bound = '60s'";
+        let plan = self.0.plan(&script(settings, &steps));
         self.run(&format!("{plan} {flags}"))
     }
 

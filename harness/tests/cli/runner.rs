@@ -19,7 +19,7 @@ use std::time::Instant;
 
 /// The number of tests that may have a cluster at the same time. Clusters are mostly idle, so about
 /// this many keep two cores busy. A slow test has a larger cluster, and counts twice.
-const CLUSTERS_MAX: usize = 8;
+const CLUSTERS_MAX: usize = 6;
 
 /// Declares the tests of a module. A function that is not listed is reported as dead code.
 ///
