@@ -26,7 +26,7 @@ mod rate;
 mod regressions;
 mod replay;
 mod shard;
-mod shrink;
+pub(crate) mod shrink;
 mod summary;
 
 pub(crate) use capacity::Capacity;
@@ -46,7 +46,6 @@ pub(crate) use rate::Rate;
 pub(crate) use regressions::regression_cases;
 pub(crate) use replay::{Replays, Tally};
 pub(crate) use shard::Shard;
-pub(crate) use shrink::{PlannedFault, Shrink, Start, Suspect, played_twice, promising_plans};
 #[cfg(test)]
 pub(crate) use summary::tests::sample;
 pub(crate) use summary::{Absence, Combination, ExcuseCount, Group, Summary, Trend};

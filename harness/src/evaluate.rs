@@ -5,7 +5,7 @@ use crate::checks::{self, Events, History, Input, WorkloadResults};
 use crate::custom::{Checks, CustomError};
 use crate::evidence::{Evidence, StoredRun};
 use crate::failure::Failure;
-use crate::finding::facts::Group;
+use crate::finding::facts::{Group, ProcessLife};
 use crate::finding::known::{KnownEntry, Occurrence};
 use crate::maelstrom::{MESSAGES_FILE, MessageCounts};
 use crate::store::{HistoryError, NodeLogs, confined};
@@ -127,22 +127,27 @@ fn with_run<T>(evidence: &Evidence, rule: impl FnOnce(Run<'_>) -> T) -> T {
 }
 
 /// Returns a search of the nodes' logs, which opens them at its first call.
-fn log_search(evidence: &Evidence) -> impl Fn(&str, Option<Time>) -> bool {
+fn log_search(evidence: &Evidence) -> impl Fn(&str, &Occurrence) -> bool {
     let logs = LazyCell::new(|| NodeLogs::open(evidence.history.directory()));
-    move |pattern, time| has_line(&logs, pattern, time)
+    move |pattern, occurrence| has_line(&logs, pattern, occurrence)
 }
 
-/// Returns true if a node printed a line that matches `pattern` within [`LOG_WINDOW`] of `time`. If
-/// `time` is `None`, or the times of the log lines are unknown, any line counts.
-fn has_line(logs: &NodeLogs, pattern: &str, time: Option<Time>) -> bool {
+/// Returns true if a line matches `pattern` that any node printed within [`LOG_WINDOW`] of
+/// `occurrence`, or that the process which answered ever printed. If the time of the occurrence or
+/// those of the lines are unknown, any line counts.
+fn has_line(logs: &NodeLogs, pattern: &str, occurrence: &Occurrence) -> bool {
     let window_ns = nanos(LOG_WINDOW);
-    let during = match time {
+    let around = match occurrence.time {
         Some(Time(ns)) if logs.has_times() => {
             Time(ns.saturating_sub(window_ns))..Time(ns.saturating_add(window_ns))
         }
         _ => Time(0)..Time(u64::MAX),
     };
-    logs.has_line(pattern, &during)
+    let was_printed_by = |process: ProcessLife| {
+        let life = process.from..process.to.unwrap_or(Time(u64::MAX));
+        logs.has_line_of(process.node, pattern, &life)
+    };
+    logs.has_line(pattern, &around) || occurrence.process.is_some_and(was_printed_by)
 }
 
 /// Reads the run at `path` and its verdict, as [`open_with_verdict`] does. Also identifies the

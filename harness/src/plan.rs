@@ -77,10 +77,11 @@ pub(crate) use nemesis_flag::complete_nemesis;
 pub(crate) use pace::{Measurement, Pace};
 pub(crate) use phases::ClosingSteps;
 pub(crate) use resolved::ResolvedPlan;
+pub(crate) use scenario::Scenario;
 pub(crate) use session::{Journal, SessionPlanner, session};
 pub(crate) use stored::{PlanFile, read_backend_choices, read_stored};
 pub(crate) use themes::{OPTIONAL_THEMES, THEMES, built_in_themes};
-pub(crate) use validation::{can_be_run, validate};
+pub(crate) use validation::validate;
 pub(crate) use variants::Variants;
 pub(crate) use worker::{PlannedWorkers, Worker};
 

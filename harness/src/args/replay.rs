@@ -99,7 +99,7 @@ The best plan so far is always in RESULTS/shrinks/RUN/plan.toml.
 
 Exit codes:
   0   a plan reproduces the violation at the required rate
-  2   not even the original plan does, or the budget ended before one was found
+  2   no plan does, or the budget ended before one was found
   64  invalid arguments, or RUN is valid
   70  a run has no verdict")]
 pub(crate) struct ShrinkArgs {
@@ -113,7 +113,7 @@ pub(crate) struct ShrinkArgs {
         value_parser = clap::value_parser!(u8).range(1..=100)
     )]
     pub(crate) rate: u8,
-    /// Maximum number of runs for each candidate plan
+    /// Maximum number of runs for each candidate plan, and the number that verify the result
     #[arg(
         long,
         value_name = "N",

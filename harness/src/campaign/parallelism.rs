@@ -35,6 +35,13 @@ impl Parallelism {
         }
     }
 
+    /// Returns this concurrency, starting from `jobs` if its bounds allow.
+    #[must_use]
+    pub(crate) fn starting_at(self, jobs: u16) -> Self {
+        let jobs = jobs.clamp(self.least, self.most);
+        Parallelism { jobs, ..self }
+    }
+
     /// Returns the concurrency after a run that reported `load_ratio`.
     #[must_use]
     pub(crate) fn after(self, load_ratio: f64) -> Self {

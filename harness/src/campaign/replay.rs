@@ -3,7 +3,7 @@
 //! A *finding* is a distinct violation, and a *hit* is a run that has the sought one. A finding's
 //! *symptom* is its kind and message, without the details of one run.
 
-use super::child::{ChildOptions, ChildRun, no_verdict, run};
+use super::child::{CheckedChild, ChildOptions, ChildRun, no_verdict, run};
 use super::outcome::problems;
 use super::parallelism::Parallelism;
 use super::pool::{JobResult, RunPool};
@@ -20,7 +20,6 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
-use std::time::{Duration, Instant};
 
 /// A finding to reproduce, and the resources for running plans.
 pub(crate) struct Replays<'a> {
@@ -45,14 +44,10 @@ pub(crate) struct Tally {
     pub(crate) rate: Rate,
     /// The number of runs without the finding that tested too little to show it.
     pub(crate) undecided: u32,
-    /// The number of hits whose run exercised too little to be valid once the bug is fixed.
-    pub(crate) thin_hits: u32,
     /// The symptoms of the other findings that are not known.
     pub(crate) others: BTreeSet<Signature>,
     /// The directories of the runs that show the finding.
     pub(crate) kept: Vec<PathBuf>,
-    /// The sum of the durations of all runs.
-    pub(crate) took: Duration,
 }
 
 impl Tally {
@@ -61,22 +56,16 @@ impl Tally {
         self.rate.runs + self.undecided
     }
 
-    pub(crate) fn mean_duration(&self) -> Duration {
-        self.took / self.runs().max(1)
-    }
-
     /// Adds the runs of `other`.
     pub(crate) fn extend(&mut self, other: Tally) {
         self.rate = self.rate + other.rate;
         self.undecided += other.undecided;
-        self.thin_hits += other.thin_hits;
         self.others.extend(other.others);
         self.kept.extend(other.kept);
-        self.took += other.took;
     }
 
     /// Returns the tally of one run with `verdict`, or an empty one if it was interrupted.
-    fn of(verdict: &Verdict, sought: &Signature) -> Self {
+    pub(super) fn of(verdict: &Verdict, sought: &Signature) -> Self {
         let is_hit = has_recurred(verdict, sought);
         let findings = verdict.findings.iter();
         let new = findings.filter(|finding| finding.known.is_none());
@@ -109,7 +98,6 @@ impl Tally {
         } else {
             tally.undecided = 1;
         }
-        tally.thin_hits = u32::from(is_hit && !is_covered && verdict.interrupted.is_none());
         tally.others = others;
         tally
     }
@@ -150,14 +138,8 @@ impl Replays<'_> {
         times: u32,
         is_enough: impl Fn(&Tally) -> bool + Sync,
     ) -> (Tally, Result<(), Failure>) {
-        // Never regenerate the schedule: that would be a different plan.
-        let options = ChildOptions {
-            target_file: plan.cluster.target_file().map(ToOwned::to_owned),
-            known: Some(self.known.clone()),
-            ..ChildOptions::default()
-        };
         let text = plan.to_toml();
-        self.count(times, || self.once(&text, &options, prefix), is_enough)
+        self.count(times, || self.once(plan, &text, prefix), is_enough)
     }
 
     /// Implements [`Replays::measure`] for any function `once` that executes one run, and returns
@@ -198,26 +180,41 @@ impl Replays<'_> {
         (progress.into_inner().tally, result)
     }
 
-    /// Runs `plan` once. Also returns the CPU contention during the run.
-    fn once(
+    /// Runs the file `text`, which tests the target of `plan`, in a directory whose name starts with
+    /// `prefix`. Returns that directory, and the run unless it was interrupted before its verdict.
+    ///
+    /// # Errors
+    /// If the run has no verdict for another reason.
+    pub(crate) fn run(
         &self,
-        plan: &str,
-        options: &ChildOptions,
+        plan: &Plan,
+        text: &str,
         prefix: &str,
-    ) -> Result<(Tally, Option<f64>), Failure> {
-        let number = self.started.fetch_add(1, Relaxed) + 1;
-        let start = Instant::now();
-        let directory = self.directory.join(format!("{prefix}{number}"));
-        let (mut tally, load_ratio) = match run(self.pool, plan, options, &directory)? {
-            ChildRun::Interrupted => (Tally::default(), None),
-            ChildRun::Failed { message, .. } => return Err(no_verdict(&message, &directory)),
-            ChildRun::Checked(checked) => {
-                let load_ratio = checked.run.evidence.record.load_ratio();
-                (Tally::of(&checked.verdict, &self.sought), Some(load_ratio))
-            }
+    ) -> Result<(PathBuf, Option<Box<CheckedChild>>), Failure> {
+        // Never regenerate the schedule: that would be a different plan.
+        let options = ChildOptions {
+            target_file: plan.cluster.target_file().map(ToOwned::to_owned),
+            known: Some(self.known.clone()),
+            ..ChildOptions::default()
         };
+        let number = self.started.fetch_add(1, Relaxed) + 1;
+        let directory = self.directory.join(format!("{prefix}{number}"));
 
-        tally.took = start.elapsed();
+        match run(self.pool, text, &options, &directory)? {
+            ChildRun::Interrupted => Ok((directory, None)),
+            ChildRun::Failed { message, .. } => Err(no_verdict(&message, &directory)),
+            ChildRun::Checked(checked) => Ok((directory, Some(checked))),
+        }
+    }
+
+    /// Runs `plan`, whose file is `text`, once. Also returns the CPU contention during the run.
+    fn once(&self, plan: &Plan, text: &str, prefix: &str) -> Result<(Tally, Option<f64>), Failure> {
+        let (directory, checked) = self.run(plan, text, prefix)?;
+        let checked = checked.as_deref();
+        let load_ratio = checked.map(|it| it.run.evidence.record.load_ratio());
+        let tally = checked.map(|it| Tally::of(&it.verdict, &self.sought));
+        let mut tally = tally.unwrap_or_default();
+
         // Keep the directories of hits, of undecided runs and of other findings, for the user.
         if tally.rate.hits > 0 {
             tally.kept.push(directory);

@@ -147,6 +147,7 @@ fn incident(
         necessary: None,
         traits: (scene.map(|it| traits::of(it, faults, timeline, knows_responders)))
             .unwrap_or_default(),
+        process: scene.and_then(|it| traits::answering_process(it, timeline)),
         statement: None,
     }
 }

@@ -367,6 +367,7 @@ fn of_incident(incident: &Incident, run: Run<'_>) -> Occurrence {
         },
         time: incident.time,
         traits: incident.traits.clone(),
+        process: incident.process,
         fits_loss: incident.fits_loss,
         fault_classes: fault_classes.into_iter().collect(),
     }

@@ -36,7 +36,7 @@ pub(crate) use events::{
     Assertion, AssertionType, CommandKind, CommandOutcome, NodeEvent, NodeEventKind,
 };
 pub(crate) use excuses::{AppliedExcuse, Effect, SymptomKind};
-pub(crate) use groups::{Cause, Group, Incident, Link, LiveViolation, Window};
+pub(crate) use groups::{Cause, Group, Incident, Link, LiveViolation, ProcessLife, Window};
 pub(crate) use outcomes::{FrequentError, OutcomeCount, Outcomes};
 pub(crate) use progress::{
     Crashes, Expectations, FailedOperation, MemberDoubt, NoRecovery, NodeCrash, NodeDiagnosis,

@@ -20,7 +20,6 @@ pub(crate) use side_effects::side_effects;
 use crate::finding::anomaly_kind::AnomalyKind;
 use crate::finding::signature::{Signature, former_identifying_part, identifying_part};
 use crate::finding::traits::Responder;
-use ordeal_checker::history::Time;
 use ordeal_nemesis::internal::FaultKind;
 use ordeal_nemesis::process::internal::split_function;
 use ordeal_workloads::WorkloadName;
@@ -63,7 +62,8 @@ pub(crate) struct KnownEntry {
     /// Whether a node must have answered one of the operations while cut off from a majority.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) cut_off: Option<bool>,
-    /// A regular expression for a line that a node must have printed around the finding's time.
+    /// A regular expression for a line that a node must have printed around the finding's time,
+    /// or that the process which answered has printed at any time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) log: Option<String>,
     /// Whether the entry also covers the [`side_effects()`] of its kind, in a run that has the
@@ -103,9 +103,9 @@ pub(crate) struct ValidNames {
     pub(crate) workloads: BTreeSet<String>,
 }
 
-/// A function that returns true if a node printed a line that matches a pattern, around a time or
-/// else at any time.
-pub(crate) type LogSearch<'a> = &'a dyn Fn(&str, Option<Time>) -> bool;
+/// A function that returns true if a node printed a line that matches a pattern, near an
+/// occurrence.
+pub(crate) type LogSearch<'a> = &'a dyn Fn(&str, &Occurrence) -> bool;
 
 impl KnownEntry {
     /// Returns an entry that covers every finding of `kind`.
@@ -222,7 +222,7 @@ impl KnownEntry {
         }
 
         let pattern = self.log.as_ref()?;
-        (!search(pattern, occurrence.time))
+        (!search(pattern, occurrence))
             .then(|| format!("has `log` {pattern:?}, but no line near the finding matches it"))
     }
 
@@ -433,7 +433,7 @@ mod tests {
                 None,
             )
         };
-        let has_line = |pattern: &str, _| pattern == "printed";
+        let has_line = |pattern: &str, _: &Occurrence| pattern == "printed";
         let judge = |keys: &str| {
             let entry = entry(keys);
             (

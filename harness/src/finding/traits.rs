@@ -3,6 +3,7 @@
 //! For example, a stale read from a follower and one from a cut-off leader are different bugs. An
 //! *incident* is the first illegal result of one object, such as a key.
 
+use super::anomaly_kind::AnomalyKind;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -31,6 +32,25 @@ pub(crate) enum Responder {
 impl Traits {
     pub(crate) fn is_empty(&self) -> bool {
         *self == Traits::default()
+    }
+
+    /// Returns those that say something about a bug of `kind`. A lost or duplicated write is only
+    /// the bug's victim, and the next victim may be of another type.
+    pub(crate) fn stable_for(mut self, kind: &AnomalyKind) -> Traits {
+        if kind.is_loss() || *kind == AnomalyKind::DuplicatedWrite {
+            (self.operation, self.answered_by) = (None, None);
+        }
+        self
+    }
+
+    /// Returns true if a trait that is known of both has different values.
+    pub(crate) fn contradicts(&self, other: &Traits) -> bool {
+        fn differ<T: PartialEq>(one: Option<T>, other: Option<T>) -> bool {
+            one.zip(other).is_some_and(|(one, other)| one != other)
+        }
+        differ(self.operation.as_ref(), other.operation.as_ref())
+            || differ(self.answered_by, other.answered_by)
+            || differ(self.cut_off, other.cut_off)
     }
 
     /// Returns the traits that these and `other` have in common.

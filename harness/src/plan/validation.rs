@@ -86,12 +86,6 @@ pub(crate) fn validate(
     Ok(plan)
 }
 
-/// Returns true if `plan` passes the validation of a plan file.
-pub(crate) fn can_be_run(plan: &Plan, targets: &Targets) -> bool {
-    let draft: Result<Draft, _> = toml::from_str(&plan.to_toml());
-    draft.is_ok_and(|draft| validate(draft, targets, || plan.seed).is_ok())
-}
-
 /// The builder of a plan's sections, with the choices on which several of them depend.
 struct PlanBuilder<'a> {
     draft: &'a Draft,

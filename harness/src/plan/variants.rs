@@ -54,31 +54,37 @@ impl<'a> Variants<'a> {
         plan
     }
 
-    /// Returns the plan with only the episode `number`, counted from 1.
-    pub(crate) fn with_only_episode(self, number: usize) -> Option<Plan> {
-        self.with_only_episodes(&[number])
+    /// Returns the plan with only the episodes that have these `numbers`, counted from 1.
+    pub(crate) fn with_only_episodes(self, numbers: &[usize]) -> Option<Plan> {
+        let episodes = self.original.faults.episodes();
+        let episode = |number: &usize| episodes.get(number.checked_sub(1)?).cloned();
+        let list: Vec<_> = numbers.iter().map(episode).collect::<Option<_>>()?;
+        if list.is_empty() {
+            return None;
+        }
+        self.with_episodes_once(list).ok()
     }
 
-    /// Returns the plan with only the episodes that have these `numbers`, if there are any.
-    pub(crate) fn with_only_episodes(self, numbers: &[usize]) -> Option<Plan> {
-        let first = *numbers.first()?;
+    /// Returns the plan that plays `list`, which is a part of its episodes, exactly once.
+    ///
+    /// # Errors
+    /// If a step is invalid, or if a correct cluster might not survive the faults.
+    pub(crate) fn with_episodes_once(self, list: Vec<Episode>) -> Result<Plan, PlanError> {
         let faults = &self.original.faults;
-        let episode = |number: &usize| faults.episodes().get(number.checked_sub(1)?).cloned();
-        let alone = Episodes {
+        let first_theme = |list: &[Episode]| list.first().map(|episode| episode.theme.clone());
+        let has_first = first_theme(&list) == first_theme(faults.episodes());
+
+        let mut plan = self.with_episode_keys(Episodes {
             fills_time: Some(false),
             must_fail_over: None,
             omitted_themes: BTreeMap::new(),
-            list: numbers.iter().map(episode).collect::<Option<_>>()?,
+            list,
             ..faults.episode_keys()
-        };
-
-        let mut plan = self.with_episode_keys(alone).ok()?;
+        })?;
         // `--crash-first-start` adds the first episode, so the setting stays only with that one.
-        if first != 1 {
-            plan.phases.crash_first_start = false;
-        }
+        plan.phases.crash_first_start &= has_first;
         plan.phases.time = plan.phases.time.max(EPISODES_TIME_LIMIT);
-        Some(plan)
+        Ok(plan)
     }
 
     /// Returns the plan with `list` in place of its episodes. A plan of another kind is unchanged.
@@ -184,7 +190,7 @@ mod tests {
     fn each_episode_makes_a_plan_of_its_own() {
         let whole = plan("").unwrap();
         for (number, episode) in (1..).zip(whole.faults.episodes()) {
-            let one = Variants::of(&whole).with_only_episode(number).unwrap();
+            let one = Variants::of(&whole).with_only_episodes(&[number]).unwrap();
             assert_eq!(one.faults.episodes(), std::slice::from_ref(episode));
             assert_eq!(plan(&one.to_toml()).unwrap().faults, one.faults);
         }

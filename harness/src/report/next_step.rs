@@ -72,7 +72,7 @@ pub(super) fn next_step(report: &Report<'_>) -> Option<NextStep> {
         is_wrong_result && !incident.candidates.is_empty() && incident.necessary.is_none()
     });
     Some(match incident.and_then(|incident| incident.time) {
-        _ if needs_shrinking => command("shrink", "", "finds the fewest faults that cause it"),
+        _ if needs_shrinking => command("shrink", "", "finds a short scenario that causes it"),
         Some(time) if run.logs.has_times() => {
             let around = format!(" --around {}", at(time).replace(' ', ""));
             command("logs", &around, "shows what the nodes did")

@@ -131,20 +131,21 @@ impl NodeLogs {
     /// Returns true if a node printed a line that matches the regular expression `pattern`,
     /// `during` an interval.
     pub(crate) fn has_line(&self, pattern: &str, during: &Range<Time>) -> bool {
+        self.nodes()
+            .any(|node| self.has_line_of(node, pattern, during))
+    }
+
+    /// Like [`NodeLogs::has_line`], for one `node`.
+    pub(crate) fn has_line_of(&self, node: Node, pattern: &str, during: &Range<Time>) -> bool {
         let Ok(pattern) = regex_lite::Regex::new(pattern) else {
             return false;
         };
-        for node in self.nodes() {
-            let mut is_found = false;
-            self.read(node, during, |line| {
-                is_found = pattern.is_match(&line.text);
-                !is_found
-            });
-            if is_found {
-                return true;
-            }
-        }
-        false
+        let mut is_found = false;
+        self.read(node, during, |line| {
+            is_found = pattern.is_match(&line.text);
+            !is_found
+        });
+        is_found
     }
 
     /// Passes the lines that `node` printed `during` an interval to `visit`, while it returns true.

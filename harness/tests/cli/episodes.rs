@@ -211,7 +211,7 @@ fn violation_names_the_episode_that_repeats_it() {
     assert_eq!(results.verdict()["episode"]["theme"], "crash");
 
     let (shrunk, output) = results.rerun("shrink", &run, 0);
-    assert_contains(&stderr(&output), &[" of crash, with few clients"]);
+    assert_contains(&stderr(&output), &["best so far: 1 fault"]);
     let shrunk = read(shrunk.join("plan.toml"));
     assert!(shrunk.contains("inject power-loss"), "{shrunk}");
     assert!(!shrunk.contains("inject pause"), "{shrunk}");

@@ -1,7 +1,7 @@
 //! Known findings: `ordeal accept`, and the runs and campaigns that apply its file.
 
 use crate::builds::{PLAN, mark_unfinished};
-use crate::script::{assert_contains, assert_error, assert_exit};
+use crate::script::{assert_contains, assert_error, assert_exit, script};
 use crate::simulation::{
     Behavior, EARLY_ACK, INVENTED_VALUES, Incident, PANIC, STALE_READS, simulated_ordeal,
 };
@@ -22,6 +22,7 @@ tests! {
     expired_entry_no_longer_applies,
     known_crash_is_restarted_and_the_run_goes_on,
     log_pattern_narrows_an_entry,
+    log_pattern_covers_the_life_of_the_answering_process,
     crash_without_the_logged_line_stops_a_run,
     resumed_campaign_applies_the_current_entries,
     known_bug_does_not_pass_a_run_that_tested_too_little,
@@ -351,6 +352,30 @@ fn log_pattern_narrows_an_entry() {
     accept("lease.*late", 0);
     results.exits("check runs/latest --known kv/known.toml", 0);
     results.simulated(RUN, 1);
+}
+
+fn log_pattern_covers_the_life_of_the_answering_process() {
+    let stale_read = "wait = '12s'\nlet = 'old', is = '$leader'\ninject = 'isolate $old'\n\
+                      wait = 'leader is not $old'\nwait = '3s'\nheal = 'all'";
+    let restart = "inject = 'kill all'\nheal = 'all'\nwait = 'serves $all'\n";
+
+    for (before, code) in [("", 0), (restart, 64)] {
+        let results = Results::new();
+        results.build_kv(&[STALE_READS]);
+        let settings = "seed = 1\nnodes = 3\nworkload = 'register'\nrate = 20\nconcurrency = 3";
+        results.plan(&script(settings, &format!("{before}{stale_read}")));
+        results.simulated(RUN, 1);
+
+        // Each node's first process has printed this line, over 10 s before the stale read.
+        let mut times = "{\"origin_ns\":0}\n".to_owned();
+        for node in Node::first(3) {
+            results.write(&format!("runs/latest/nodes/{node}/log.txt"), "mode A\n");
+            let mark = serde_json::json!({ "time": 1, "node": node, "bytes": 7 });
+            times.extend([mark.to_string(), "\n".to_owned()]);
+        }
+        results.write("runs/latest/log-times.jsonl", times);
+        results.simulated("accept runs/latest --reason r --log mode.A", code);
+    }
 }
 
 fn crash_without_the_logged_line_stops_a_run() {

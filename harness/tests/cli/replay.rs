@@ -5,6 +5,7 @@ use crate::script::{assert_contains, assert_exit};
 use crate::simulation::{EARLY_ACK, STALE_READS, simulated_ordeal};
 use crate::{Finish, Results, prerequisite, read, source, stderr, stdout};
 use std::fs;
+use std::path::PathBuf;
 use std::process::Command;
 
 tests! {
@@ -15,7 +16,8 @@ tests! {
     bisection_gets_the_exit_codes_of_git,
     documented_bisection_rebuilds_and_finds_the_commit,
     bisection_without_a_rebuild_warns_at_every_commit,
-    shrink_of_episodes_shows_progress_and_leaves_a_plan,
+    shrink_of_episodes_leaves_a_scenario_for_the_regressions,
+    shrink_that_reduces_nothing_says_so_first,
 }
 
 fn replay_keeps_the_violation_and_shrink_only_its_fault() {
@@ -192,41 +194,56 @@ fn bisection_without_a_rebuild_warns_at_every_commit() {
     assert!(!output.contains("the build differs"), "{output}");
 }
 
-fn shrink_of_episodes_shows_progress_and_leaves_a_plan() {
-    let results = Results::new();
-    let round = "{ steps = ['inject pause n2 for 100ms', 'let $old = $leader', \
+/// Returns a run of two episodes, the first of which loses writes, and the directory of its shrink.
+fn with_lossy_episode(results: &Results) -> (PathBuf, PathBuf) {
+    let lossy = "{ steps = ['inject pause n2 for 100ms', 'let $old = $leader', \
                  'inject isolate $old', 'wait 1s', 'wait leader is not $old', 'heal all'] }";
+    let harmless = "{ steps = ['inject pause n3', 'wait 1s', 'heal all'] }";
     let plan = format!(
-        "nodes = 3\nworkload = 'set'\nconcurrency = 1\nrate = 20\nreaders = 0\n\
-         long_timeout_clients = 2\n[[episode]]\ntheme = 'a'\nround = [{round}]"
+        "nodes = 3\nworkload = 'set'\nconcurrency = 3\nrate = 20\nreaders = 0\n\
+         [[episode]]\ntheme = 'a'\nround = [{lossy}]\n\
+         [[episode]]\ntheme = 'b'\nround = [{harmless}]"
     );
-    assert_exit(
-        &results.simulate(&[&results.plan(&plan), "--defect", EARLY_ACK]),
-        1,
-    );
-    let run = results.latest("").canonicalize().unwrap();
-    let shrunk = results.at("shrinks").join(run.file_name().unwrap());
-    results.simulated("shrink runs/latest --results . --budget 0s", 2);
-    assert_contains(&read(shrunk.join("plan.toml")), &["inject pause n2"]);
-    let (_, output) = results.rerun("shrink", &run, 0);
-    assert_contains(
-        &stderr(&output),
-        &[
-            "with few clients",
-            "1 with the finding",
-            "more to try, in about",
-        ],
-    );
-    let plan = read(shrunk.join("plan.toml"));
-    assert!(
-        plan.contains("inject isolate") && !plan.contains("inject pause"),
-        "{plan}"
-    );
+    results.build_kv(&[EARLY_ACK]);
+    results.write("plan.toml", plan);
+    results.simulated("run plan.toml --target ./kv --seed 1 --results .", 1);
 
+    let run = results.at("runs/latest").canonicalize().unwrap();
+    let shrunk = results.at("shrinks").join(run.file_name().unwrap());
+    (run, shrunk.join("plan.toml"))
+}
+
+fn shrink_of_episodes_leaves_a_scenario_for_the_regressions() {
+    let results = Results::new();
+    let (run, shrunk) = with_lossy_episode(&results);
+
+    let output = results.simulated("shrink runs/latest --results . --jobs 1 --times 4", 0);
+    let progress = ["as a scenario: recurred", "best so far: 1 fault, "];
+    assert_contains(&stderr(&output), &progress);
+    let plan = read(&shrunk);
+    assert!(!plan.contains("inject pause"), "{plan}");
+    for text in [&plan, &stdout(&output)] {
+        assert!(text.starts_with("# Reproduces a finding of "), "{text}");
+        assert_contains(text, &["[scenario]", "\n  \"inject isolate $old\",\n"]);
+    }
     assert_contains(&stdout(&output), &["needs   `inject isolate $old`;"]);
-    let report = read(run.join("report.html"));
-    assert_contains(
-        &report,
-        &["Cause: isolate n", "shrinking has proved necessary"],
-    );
+    let cause = ["Cause: isolate n", "shrinking has proved necessary"];
+    assert_contains(&read(run.join("report.html")), &cause);
+
+    results.write("regressions/loss.toml", plan);
+    let campaign = "seeds = 1\ntargets = ['./kv']\nregressions = 'regressions'\n\
+                    [run]\nworkload = 'set'\nnemesis = 'none'\ntime = '3s'";
+    results.write("nightly.toml", campaign);
+    results.simulated("campaign nightly.toml --jobs 1 --results before", 1);
+    results.build_kv(&[]);
+    results.simulated("campaign nightly.toml --jobs 1 --results after", 0);
+}
+
+fn shrink_that_reduces_nothing_says_so_first() {
+    let results = Results::new();
+    let (_, shrunk) = with_lossy_episode(&results);
+
+    let output = results.simulated("shrink runs/latest --results . --budget 0s", 2);
+    assert!(stdout(&output).starts_with("NOT REDUCED"), "{output:?}");
+    assert_contains(&read(shrunk), &["inject pause n2"]);
 }

@@ -1,151 +1,219 @@
-//! Removes steps from the episodes of a plan.
+//! Removes steps from a scenario or from episodes, together with the steps that depend on them.
 //!
-//! An *episode* has setup steps, followed by *rounds* of steps that inject faults. Equal rounds and
-//! equal episodes only give one situation several chances, so a step is removed from all of them
-//! together. A step or a round *disturbs* the cluster if it has a fault or an admin command.
+//! Example: without `inject isolate $old as cut`, the steps `wait leader is not $old` and
+//! `heal cut` are pointless, and then so is `let $old = $leader`.
+//!
+//! A step *disturbs* the cluster if it has a fault or an admin command.
 
-use super::start::REPEATED_FOR;
-use crate::plan::{Plan, Variants};
-use ordeal_nemesis::internal::{Episode, Heal, Round, Step};
-use std::ops::Range;
+use crate::config::span::Span;
+use crate::plan::{Faults, Plan, Variants};
+use ordeal_nemesis::internal::{Control, Episode, Heal, Round, Step, StepTime, WaitLimit};
+use ordeal_nemesis::scenario::Condition;
+use std::collections::BTreeSet;
+use std::mem::take;
 
-/// The position of a step in a plan.
-struct Position {
-    episode: usize,
-    /// The index of the first of the equal rounds that have the step, or `None` for the setup.
-    round: Option<usize>,
-    step: usize,
+/// The name by which `heal` refers to the faults of an episode's earlier rounds.
+pub(super) const EARLIER: &str = "earlier";
+/// The limit of a wait for the effect of a removed fault, if another fault may have that effect.
+/// Three elections are a system's election timeout, until the run has measured one.
+const DOUBTFUL_WAIT: WaitLimit = WaitLimit::Or(StepTime::Elections(30));
+
+/// Returns true if the steps of `plan` may be changed. An `expect` step forbids that: without a
+/// step that it relies on, it would fail on any target.
+pub(super) fn are_editable(plan: &Plan) -> bool {
+    let mut steps = plan.faults.all_steps();
+    !steps.any(|step| matches!(step, Step::Expect { .. }))
 }
 
-/// Returns the positions of the steps of each setup and each distinct round.
-fn positions(episodes: &[Episode]) -> Vec<Position> {
-    let mut positions = Vec::new();
-    for (episode, Episode { setup, rounds, .. }) in episodes.iter().enumerate() {
-        if episodes[..episode].contains(&episodes[episode]) {
-            continue;
-        }
-        let numbered = rounds.iter().enumerate();
-        let distinct = numbered.filter(|(index, round)| !rounds[..*index].contains(round));
-        let lengths = distinct.map(|(index, round)| (Some(index), round.steps.len()));
-        for (round, length) in [(None, setup.len())].into_iter().chain(lengths) {
-            positions.extend((0..length).map(|step| Position {
-                episode,
-                round,
-                step,
-            }));
-        }
+/// Returns true if `step` can be removed for its own sake. The others only serve further steps.
+pub(super) fn is_removable(step: &Step) -> bool {
+    !matches!(step, Step::Let { .. } | Step::Heal(_) | Step::Workload(_))
+}
+
+/// Returns the action of the fault that `step` has, such as `kill`.
+pub(crate) fn action_of(step: &Step) -> String {
+    match step {
+        Step::Inject { fault, .. } | Step::Admin(fault) => action_in(&fault.to_string()),
+        other => action_in(&other.to_string()),
     }
-    positions
 }
 
-/// Returns the number of steps that [`without`] can try to remove.
-pub(super) fn count(plan: &Plan) -> usize {
-    positions(plan.faults.episodes()).len()
+/// Returns the action in the `notation` of a fault, which is its first word.
+pub(crate) fn action_in(notation: &str) -> String {
+    notation.split(' ').next().unwrap_or_default().to_owned()
 }
 
-/// Returns `plan` without the steps with these `indexes`, or `None` if any of them must stay.
-pub(super) fn without_range(plan: Plan, indexes: Range<usize>) -> Option<Plan> {
-    // Remove the last step first. The other indexes then stay valid, and no step is removed before
-    // a later one in the range that depends on it.
-    indexes
-        .rev()
-        .try_fold(plan, |plan, index| without(&plan, index))
-}
+/// Returns `plan` without the steps that `is_removed` selects, given their index among all steps.
+/// If that leaves nothing to do, the clients run for `idle_time` instead.
+pub(super) fn without(
+    plan: &Plan,
+    is_removed: impl Fn(usize, &Step) -> bool,
+    idle_time: Span,
+) -> Option<Plan> {
+    let mut index = 0;
+    let mut is_removed = |step: &Step| {
+        index += 1;
+        is_removed(index - 1, step)
+    };
+    let idle = || Some(Variants::of(plan).without_faults(idle_time));
 
-/// Returns `plan` without the step with this `index`, or `None` if other steps depend on it, or if
-/// its round would have no fault.
-fn without(plan: &Plan, index: usize) -> Option<Plan> {
-    let episodes = plan.faults.episodes();
-    let position = positions(episodes).into_iter().nth(index)?;
-    let original = &episodes[position.episode];
-    if has_expectation(original) {
-        return None;
-    }
-
-    let mut smaller = original.clone();
-    if let Some(round) = position.round.map(|round| &original.rounds[round]) {
-        for repetition in smaller.rounds.iter_mut().filter(|it| *it == round) {
-            repetition.steps.remove(position.step);
-            if !repetition.disturbs() {
-                return None;
-            }
-        }
-    } else {
-        smaller.setup.remove(position.step);
-    }
-
-    let replaced = episodes.iter().map(|episode| {
-        if episode == original {
-            &smaller
+    let mut plan = plan.clone();
+    if let Faults::Scenario(scenario) = &mut plan.faults {
+        let steps = &mut scenario.script.steps;
+        remove(std::slice::from_mut(steps), &mut is_removed);
+        let acts = |step: &Step| step.disturbs() || matches!(step, Step::Control(_));
+        return if steps.iter().any(acts) {
+            Some(plan)
         } else {
-            episode
-        }
-    });
-    Variants::of(plan)
-        .with_episodes(replaced.cloned().collect())
-        .ok()
-}
-
-/// Returns true if `episode` has an `expect` step. Such an episode is not reduced: without a step
-/// that it relies on, such as a heal, the expectation would fail on any target.
-fn has_expectation(episode: &Episode) -> bool {
-    episode
-        .steps()
-        .any(|step| matches!(step, Step::Expect { .. }))
-}
-
-/// Returns the distinct faults of the episodes of `plan`, in order.
-pub(super) fn faults(plan: &Plan) -> Vec<&Step> {
-    let mut faults = Vec::new();
-    for step in plan.faults.episodes().iter().flat_map(Episode::steps) {
-        if step.disturbs() && !faults.contains(&step) {
-            faults.push(step);
-        }
+            idle()
+        };
     }
-    faults
-}
 
-/// Returns `plan` without any occurrence of `fault`, and without the steps that refer to it.
-pub(super) fn without_fault(plan: &Plan, fault: &Step) -> Option<Plan> {
     let mut episodes = plan.faults.episodes().to_vec();
-    if episodes.iter().any(has_expectation) {
-        return None;
-    }
-    // Without its only fault, the plan would have no round left, so run just the clients instead.
-    if faults(plan) == [fault] {
-        return Some(Variants::of(plan).without_faults(REPEATED_FOR));
-    }
-
-    let own_name = match fault {
-        Step::Inject { name, .. } => name.as_ref(),
-        _ => None,
-    };
-    let stays = |step: &Step| match step {
-        Step::Await(name) | Step::Heal(Heal::Named(name)) => Some(name) != own_name,
-        step => step != fault,
-    };
     for episode in &mut episodes {
-        episode.setup.retain(stays);
-        for round in &mut episode.rounds {
-            round.steps.retain(stays);
-        }
-        episode.rounds.retain(Round::disturbs);
+        remove_from_episode(episode, &mut is_removed);
     }
     episodes.retain(|episode| !episode.rounds.is_empty());
-    Variants::of(plan).with_episodes(episodes).ok()
+    if episodes.is_empty() {
+        return idle();
+    }
+    Variants::of(&plan).with_episodes(episodes).ok()
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+fn remove_from_episode(episode: &mut Episode, is_removed: &mut impl FnMut(&Step) -> bool) {
+    let mut lists = vec![take(&mut episode.setup)];
+    lists.extend(episode.rounds.iter_mut().map(|it| take(&mut it.steps)));
+    remove(&mut lists, is_removed);
 
-    #[test]
-    fn round_with_an_expectation_keeps_its_steps() {
-        for (action, can_shrink) in [("wait", true), ("expect", false)] {
-            let steps = format!("['inject kill all', 'heal all', '{action} leader within 9s']");
-            let text = format!("[[episode]]; theme = 'a'; round = [{{ steps = {steps} }}]");
-            let plan = crate::tests::plan(&text).unwrap();
-            assert_eq!(without(&plan, 1).is_some(), can_shrink);
+    episode.setup = lists.remove(0);
+    for (round, steps) in episode.rounds.iter_mut().zip(lists) {
+        round.steps = steps;
+    }
+
+    // An episode needs a round with a fault. If only its setup has one, that becomes the round.
+    let has_round = episode.rounds.iter().any(Round::disturbs);
+    if !has_round && episode.setup.iter().any(Step::disturbs) {
+        episode.rounds = vec![Round::of(episode.steps().cloned().collect())];
+        episode.setup.clear();
+    }
+    episode.rounds.retain(Round::disturbs);
+}
+
+/// Removes the selected steps from `lists`, which follow each other and share their names.
+fn remove(lists: &mut [Vec<Step>], is_removed: &mut impl FnMut(&Step) -> bool) {
+    let mut remainder = Remainder::default();
+    for steps in lists.iter_mut() {
+        steps.retain_mut(|step| {
+            if is_removed(step) {
+                remainder.remove(step);
+                return false;
+            }
+            remainder.keep(step)
+        });
+    }
+    without_unused_names(lists);
+}
+
+/// The faults that remain at some point of a list of steps.
+#[derive(Default)]
+struct Remainder {
+    /// The faults that may be active, each with its name if it has one.
+    active: Vec<Option<String>>,
+    /// The names whose latest fault was removed.
+    removed_names: BTreeSet<String>,
+    /// Whether the latest fault was removed.
+    lacks_latest: bool,
+}
+
+impl Remainder {
+    fn remove(&mut self, step: &Step) {
+        self.lacks_latest |= step.disturbs();
+        if let Step::Inject { name, .. } = step {
+            self.removed_names.extend(name.clone());
         }
     }
+
+    /// Adapts `step` to the remaining faults. Returns false if it has become pointless.
+    fn keep(&mut self, step: &mut Step) -> bool {
+        if step.disturbs() {
+            let name = match step {
+                Step::Inject { name, .. } => name.clone(),
+                _ => None,
+            };
+            self.removed_names.retain(|it| Some(it) != name.as_ref());
+            self.active.push(name);
+            self.lacks_latest = false;
+            return true;
+        }
+
+        let has_faults = !self.active.is_empty();
+        match step {
+            Step::Await(name) => !self.removed_names.contains(name),
+            Step::Heal(Heal::Named(name)) if self.removed_names.contains(name) => false,
+            Step::Heal(Heal::Named(name)) => {
+                self.active.retain(|it| it.as_ref() != Some(name));
+                true
+            }
+            Step::Heal(Heal::All) => {
+                self.active.clear();
+                has_faults
+            }
+            Step::Wait { until, limit } if self.lacks_latest && needs_fault(until) => {
+                if !matches!(limit, WaitLimit::Or(_)) {
+                    *limit = DOUBTFUL_WAIT;
+                }
+                has_faults
+            }
+            Step::Control(Control::Lag(_) | Control::Release { .. } | Control::Drop(_)) => {
+                has_faults
+            }
+            _ => true,
+        }
+    }
+}
+
+/// Returns true if a healthy cluster does not reach `condition` by itself.
+fn needs_fault(condition: &Condition) -> bool {
+    use Condition::{Down, Installed, LeaderIs, LeaderIsNot, Leads, NoLeader, Silent};
+    matches!(
+        condition,
+        NoLeader | LeaderIs(_) | LeaderIsNot(_) | Leads(_) | Silent(_) | Down(_) | Installed(_)
+    )
+}
+
+/// Removes the `let` steps, and the names of faults, to which no later step of `lists` refers.
+pub(super) fn without_unused_names(lists: &mut [Vec<Step>]) {
+    let mut used_nodes = BTreeSet::new();
+    let mut used_faults = BTreeSet::new();
+    for steps in lists.iter_mut().rev() {
+        steps.reverse();
+        steps.retain_mut(|step| {
+            let text = match step {
+                Step::Let { name, .. } if !used_nodes.contains(name) => return false,
+                Step::Let { name, nodes } => {
+                    used_nodes.remove(name);
+                    nodes.to_string()
+                }
+                Step::Inject { fault, name, .. } => {
+                    name.take_if(|name| !used_faults.remove(name));
+                    fault.to_string()
+                }
+                Step::Await(name) | Step::Heal(Heal::Named(name)) => {
+                    used_faults.insert(name.clone());
+                    return true;
+                }
+                other => other.to_string(),
+            };
+            used_nodes.extend(variables(&text));
+            true
+        });
+        steps.reverse();
+    }
+}
+
+/// Returns the names that follow a `$` in `text`.
+fn variables(text: &str) -> impl Iterator<Item = String> {
+    let is_of_name = |letter: &char| letter.is_alphanumeric() || matches!(letter, '-' | '_');
+    let starts = text.split('$').skip(1);
+    starts.map(move |rest| rest.chars().take_while(is_of_name).collect())
 }

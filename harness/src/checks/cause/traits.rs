@@ -8,8 +8,10 @@
 use super::evidence::was_answered_alone;
 use super::scene::Scene;
 use super::witnesses::Witness;
+use crate::finding::facts::ProcessLife;
 use crate::finding::traits::{Responder, Traits};
 use crate::timeline::{Fault, POLL_LAG, Role, Statuses, Timeline};
+use ordeal_checker::history::Time;
 
 /// Returns the traits of the anomaly that `scene` describes. In `faults`, repetitions are joined.
 ///
@@ -33,6 +35,25 @@ pub(super) fn of(
         answered_by: responder(culprit, &timeline.statuses),
         cut_off: knows_responders.then_some(is_cut_off),
     }
+}
+
+/// Returns the life of the process that answered the operation whose traits `scene` has.
+pub(super) fn answering_process(scene: &Scene<'_>, timeline: &Timeline) -> Option<ProcessLife> {
+    let operation = scene.culprit.filter(|it| it.is_ok)?;
+    let node = operation.node?;
+
+    // A process ends at a fault that restarts its node, or by itself.
+    let faults = timeline.faults.iter();
+    let restarts = faults.filter(|fault| fault.restarted.contains(&node));
+    let exits = timeline.exits.iter().filter(|it| it.process.node == node);
+    let ends = (restarts.filter_map(Fault::start)).chain(exits.map(|exit| exit.time));
+    let (earlier, later): (Vec<_>, _) = ends.partition(|end| *end < operation.invoked);
+
+    Some(ProcessLife {
+        node,
+        from: earlier.into_iter().max().unwrap_or(Time(0)),
+        to: later.into_iter().min(),
+    })
 }
 
 /// Returns the role of the node that answered `operation`, if the target reports leaders.

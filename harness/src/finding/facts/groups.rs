@@ -8,6 +8,7 @@ use crate::finding::anomaly_kind::AnomalyKind;
 use crate::finding::axis::Axis;
 use crate::finding::traits::Traits;
 use ordeal_checker::history::Time;
+use ordeal_nemesis::Node;
 use serde::{Deserialize, Serialize};
 
 /// The incidents of one workload that have the same symptom.
@@ -106,6 +107,9 @@ pub(crate) struct Incident {
     /// Further facts that can tell two bugs with the same symptom apart.
     #[serde(default, skip_serializing_if = "Traits::is_empty")]
     pub(crate) traits: Traits,
+    /// The process that answered the operation which `traits` describe.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) process: Option<ProcessLife>,
     /// The sentence with which the run's report states the incident, if it does.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) statement: Option<String>,
@@ -173,6 +177,17 @@ pub(crate) struct Window {
     pub(crate) from: Time,
     /// The moment of the first illegal result, or of the node's failure.
     pub(crate) to: Time,
+}
+
+/// The life of one process of a node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ProcessLife {
+    pub(crate) node: Node,
+    /// The end of the node's previous process, or zero.
+    pub(crate) from: Time,
+    /// Its own end, unless it lasted until the end of the run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) to: Option<Time>,
 }
 
 /// A fault, and the evidence that it caused an incident.

@@ -1,5 +1,6 @@
 //! The facts about one violation, which are compared with the user's list of accepted bugs.
 
+use crate::finding::facts::ProcessLife;
 use crate::finding::signature::Signature;
 use crate::finding::traits::Traits;
 use ordeal_checker::history::Time;
@@ -12,6 +13,8 @@ pub(crate) struct Occurrence {
     pub(crate) time: Option<Time>,
     /// Further facts that can tell two bugs with the same signature apart.
     pub(crate) traits: Traits,
+    /// The process that answered the operation which `traits` describe.
+    pub(crate) process: Option<ProcessLife>,
     /// Whether a lost write would explain the violation: it involves a write that no other node has
     /// returned since.
     pub(crate) fits_loss: bool,
@@ -27,6 +30,7 @@ impl Occurrence {
             signature,
             time,
             traits: Traits::default(),
+            process: None,
             fits_loss: false,
             fault_classes: Vec::new(),
         }

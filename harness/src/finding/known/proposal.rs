@@ -14,7 +14,6 @@
 //!   requires such an answer. Other bugs never cause one, so an entry may rule it out.
 
 use super::KnownEntry;
-use crate::finding::anomaly_kind::AnomalyKind;
 use crate::finding::signature::Signature;
 use crate::finding::traits::Traits;
 use std::collections::{BTreeMap, BTreeSet};
@@ -52,16 +51,15 @@ pub(crate) fn propose(
     }
 
     let proposals = by_symptom.into_iter().map(|((target, symptom), alike)| {
-        let is_of_victim = symptom.kind.is_loss() || symptom.kind == AnomalyKind::DuplicatedWrite;
-        let traits = stable_traits(&alike);
+        let traits = stable_traits(&alike).stable_for(&symptom.kind);
 
         let entry = KnownEntry {
             kind: symptom.kind,
             target: Some(target.clone()),
             message: symptom.message,
             workload: stable_workloads(&alike),
-            operation: traits.operation.filter(|_| !is_of_victim),
-            answered_by: traits.answered_by.filter(|_| !is_of_victim),
+            operation: traits.operation,
+            answered_by: traits.answered_by,
             cut_off: traits.cut_off.filter(|is_cut_off| !is_cut_off),
             ..template.clone()
         };
@@ -106,6 +104,7 @@ fn stable_workloads(alike: &[&Observed]) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::finding::anomaly_kind::AnomalyKind;
 
     /// Returns the workloads of the entry for stale reads, of which each run has one.
     fn narrowed(is_mix: bool, workloads: &[&str]) -> Vec<String> {

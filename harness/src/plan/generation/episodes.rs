@@ -452,7 +452,9 @@ mod tests {
 
         let whole = plan("target = 'etcd'").unwrap();
         assert!(must(&plan(&whole.to_toml()).unwrap()));
-        assert!(!must(&Variants::of(&whole).with_only_episode(1).unwrap()));
+        assert!(!must(
+            &Variants::of(&whole).with_only_episodes(&[1]).unwrap()
+        ));
         let first_round = Variants::of(&whole).with_rounds(|index, _| index == 0);
         assert!(!must(&first_round.unwrap()));
     }

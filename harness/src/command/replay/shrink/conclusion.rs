@@ -4,7 +4,7 @@
 //! went wrong, and its *candidates* are the faults that may have caused it. A plan's *episodes*
 //! each have setup steps, followed by *rounds* of steps that inject faults.
 
-use crate::campaign::{PlannedFault, Shrink};
+use crate::campaign::shrink::{PlannedFault, action_in, action_of};
 use crate::command::run_report::{store, with_report};
 use crate::evaluate::open_with_findings;
 use crate::evidence::Evidence;
@@ -28,17 +28,17 @@ pub(super) struct Conclusion {
 }
 
 impl Conclusion {
-    pub(super) fn of(shrink: &Shrink) -> Self {
+    /// Takes the `faults` of `plan`, each with whether it has proved necessary.
+    pub(super) fn of(plan: Plan, faults: Vec<(PlannedFault, bool)>) -> Self {
         let mut necessary = Vec::new();
         let mut others = Vec::new();
-        for (fault, is_necessary) in shrink.faults() {
+        for (fault, is_necessary) in faults {
             if is_necessary {
                 necessary.push(fault);
             } else {
                 others.push(fault);
             }
         }
-        let plan = shrink.best().clone();
         Conclusion {
             plan,
             necessary,
@@ -48,7 +48,7 @@ impl Conclusion {
 
     /// Returns true if the finding has recurred without any fault. The closing steps, which change
     /// the leader or restart nodes before the final reads, count as faults here.
-    fn needs_no_fault(&self) -> bool {
+    pub(super) fn needs_no_fault(&self) -> bool {
         self.plan.classes().is_empty()
             && self.others.is_empty()
             && self.necessary.is_empty()
@@ -118,20 +118,16 @@ impl Conclusion {
         let played = played_faults(incident, evidence);
         let id = |fault: &PlannedFault| match fault {
             PlannedFault::Scheduled(id) => Some(*id),
-            PlannedFault::Step(step) => Some(played.iter().find(|fault| fault.step == step)?.id),
+            PlannedFault::Step(_) => {
+                let own = played.iter().find(|it| PlannedFault::of(it.step) == *fault);
+                Some(own?.id)
+            }
         };
         self.necessary.iter().map(id).collect()
     }
 
     fn describe(&self, faults: &[PlannedFault]) -> String {
-        let notation = |fault: &PlannedFault| match fault {
-            PlannedFault::Step(step) => Some(format!("`{step}`")),
-            PlannedFault::Scheduled(id) => {
-                let mut scheduled = self.plan.faults.scheduled().iter();
-                Some(format!("`{}`", scheduled.find(|it| it.id == *id)?.fault))
-            }
-        };
-        Vec::from_iter(faults.iter().filter_map(notation)).join(", ")
+        Vec::from_iter(faults.iter().map(|fault| fault.describe(&self.plan))).join(", ")
     }
 }
 
@@ -142,7 +138,7 @@ struct PlayedFault<'a> {
 }
 
 /// Returns the faults that led up to `incident`: those of the rounds that overlap its window or
-/// have one of its candidates, and those of their setup.
+/// have one of its candidates, and those of their setup. For a scenario, returns all, latest first.
 fn played_faults<'a>(incident: &Incident, evidence: &'a Evidence) -> Vec<PlayedFault<'a>> {
     let Some(time) = incident.time else {
         return Vec::new();
@@ -150,7 +146,10 @@ fn played_faults<'a>(incident: &Incident, evidence: &'a Evidence) -> Vec<PlayedF
     let (from, to) = incident.window.map_or((time, time), |it| (it.from, it.to));
     let reports = &evidence.record.faults;
 
-    let mut played = Vec::new();
+    let all_ids = Vec::from_iter(reports.iter().map(|report| report.planned.id));
+    let mut played = paired(evidence.plan.faults.steps(), &all_ids, evidence);
+    played.reverse();
+
     let records = evidence.record.episodes.iter();
     for (record, episode) in records.zip(evidence.plan.faults.episodes()) {
         // The faults of the setup are those that started before the episode's first round.
@@ -189,25 +188,22 @@ fn played_faults<'a>(incident: &Incident, evidence: &'a Evidence) -> Vec<PlayedF
 /// have been skipped, and an election injects faults of its own. Each step therefore takes the next
 /// id whose fault has the same action, which is the first word of its notation, such as `kill`.
 fn paired<'a>(steps: &'a [Step], ids: &[u32], evidence: &Evidence) -> Vec<PlayedFault<'a>> {
-    let action_of = |id: u32| {
+    let action_of_id = |id: u32| {
         let report = evidence
             .record
             .faults
             .iter()
             .find(|report| report.planned.id == id)?;
-        Some(first_word(&report.planned.fault.to_string()))
+        Some(action_in(&report.planned.fault.to_string()))
     };
 
     let mut pairs = Vec::new();
     let mut remaining = ids;
     for step in steps.iter().filter(|step| step.disturbs()) {
-        let action = match step {
-            Step::Inject { fault, .. } | Step::Admin(fault) => first_word(&fault.to_string()),
-            other => first_word(&other.to_string()),
-        };
+        let action = action_of(step);
         if let Some(at) = remaining
             .iter()
-            .position(|id| action_of(*id).as_ref() == Some(&action))
+            .position(|id| action_of_id(*id).as_ref() == Some(&action))
         {
             pairs.push(PlayedFault {
                 step,
@@ -217,10 +213,6 @@ fn paired<'a>(steps: &'a [Step], ids: &[u32], evidence: &Evidence) -> Vec<Played
         }
     }
     pairs
-}
-
-fn first_word(notation: &str) -> String {
-    notation.split(' ').next().unwrap_or_default().to_owned()
 }
 
 /// Displays labeled lines.

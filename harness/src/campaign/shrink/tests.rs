@@ -1,0 +1,321 @@
+//! Shrinks plans whose runs are replaced by a function of their text.
+
+use super::clues::{Clues, PlayedRound};
+use super::*;
+use crate::config::span::Span;
+use crate::plan::Plan;
+use crate::target::Targets;
+use ordeal_checker::history::Time;
+use std::time::Duration;
+
+const GOAL: Goal = Goal {
+    rate: 50,
+    times: 6,
+    budget: None,
+};
+const OVERHEAD: Duration = Duration::from_secs(2);
+
+fn parsed(text: &str) -> Plan {
+    crate::tests::plan(text).unwrap()
+}
+
+/// Returns episodes of one round each, whose steps are separated by semicolons.
+fn episodes(rounds: &[(&str, &str)]) -> Plan {
+    let each = rounds.iter().map(|(theme, steps)| {
+        let steps = Vec::from_iter(steps.split("; "));
+        format!("[[episode]]\ntheme = '{theme}'\nround = [{{ steps = {steps:?} }}]\n")
+    });
+    parsed(&format!("workload = 'set'\n{}", String::from_iter(each)))
+}
+
+fn schedule(faults: &[(&str, u64, u64)]) -> Plan {
+    let each = (1..).zip(faults).map(|(id, (fault, at_ms, for_ms))| {
+        format!("[[fault]]\nid = {id}\nat_ms = {at_ms}\nfor_ms = {for_ms}\nfault = '{fault}'\n")
+    });
+    parsed(&format!("time = '60s'\n{}", String::from_iter(each)))
+}
+
+/// Returns the clues of a violation in the round `seen`, if each round takes a second.
+fn clues(rounds: usize, seen: usize, suspects: &[usize]) -> Clues {
+    let round = |episode| PlayedRound {
+        episode,
+        round: 0,
+        start: Time(episode as u64 * 1_000_000_000),
+        end: Time((episode as u64 + 1) * 1_000_000_000),
+    };
+    Clues {
+        main: Duration::from_secs(rounds as u64),
+        overhead: OVERHEAD,
+        least_overhead: OVERHEAD,
+        seen_after: Some(Duration::from_secs(seen as u64 + 1)),
+        rounds: (0..=seen).map(round).collect(),
+        suspect_rounds: suspects.to_vec(),
+        suspect_faults: vec![1],
+        ..Clues::default()
+    }
+}
+
+/// Returns an outcome that says nothing about where the finding came from.
+fn hit(candidate: &Candidate) -> Outcome {
+    let rounds = candidate.plan.faults.rounds();
+    Outcome::Hit(Box::new(Clues {
+        main: main_phase(candidate),
+        seen_after: None,
+        rounds: clues(rounds, rounds.max(1) - 1, &[]).rounds,
+        ..clues(0, 0, &[])
+    }))
+}
+
+fn main_phase(candidate: &Candidate) -> Duration {
+    let plan = &candidate.plan;
+    let steps = plan.faults.all_steps().count() as u32;
+    let once = match steps {
+        0 => plan.phases.time.0,
+        _ => Duration::from_millis(200) * steps,
+    };
+    once * candidate.repeats
+}
+
+fn text(candidate: &Candidate) -> String {
+    candidate.to_toml(None).unwrap()
+}
+
+/// Returns the usual result of an attempt.
+fn ran(candidate: &Candidate, is_hit: bool) -> (Outcome, Duration) {
+    let outcome = if is_hit {
+        hit(candidate)
+    } else {
+        Outcome::Absent
+    };
+    (outcome, OVERHEAD + main_phase(candidate))
+}
+
+/// Runs `search` to its end, one attempt at a time, and returns the time that this took.
+fn finish(
+    search: &mut Search<'_>,
+    budget: Option<Duration>,
+    mut run: impl FnMut(&Candidate) -> (Outcome, Duration),
+) -> Duration {
+    let mut spent = Duration::ZERO;
+    while let Some(attempt) = search.next(budget.map(|it| it.saturating_sub(spent)), 1) {
+        let result = run(&search.trial(attempt.trial).candidate);
+        spent += result.1;
+        search.record(&attempt, Some(result));
+    }
+    assert!(!search.is_waiting());
+    spent
+}
+
+/// Returns the faults of the result, each with whether it is called necessary.
+fn verdicts(search: &Search<'_>) -> Vec<(String, bool)> {
+    let index = search.result().unwrap();
+    let plan = &search.trial(index).candidate.plan;
+    let faults = search.faults(index).into_iter();
+    Vec::from_iter(faults.map(|(fault, is_necessary)| (fault.describe(plan), is_necessary)))
+}
+
+const DEPOSE: &str = "inject pause n2 as nap; heal nap; let $old = $leader; \
+                      inject isolate $old; wait leader is not $old; wait ok 3; heal all";
+
+fn long_run() -> Plan {
+    let mut rounds = vec![("idle", "inject pause n1; wait 1s; heal all"); 30];
+    rounds[12] = ("cause", DEPOSE);
+    rounds[20] = ("effect", "inject kill n3; heal all");
+    episodes(&rounds)
+}
+
+#[test]
+fn earlier_round_becomes_a_scenario_with_its_necessary_fault() {
+    let targets = Targets::default();
+    let mut search = Search::with_clues(&long_run(), &clues(30, 20, &[20, 12]), GOAL, &targets);
+    assert_eq!(
+        search.trial(search.best()).candidate.plan.faults.rounds(),
+        21
+    );
+    assert_eq!(search.result(), None, "the original run is no reproduction");
+
+    finish(&mut search, None, |it| {
+        ran(it, text(it).contains("inject isolate"))
+    });
+    let result = search.result().unwrap();
+    assert_eq!(verdicts(&search), [("`inject isolate $old`".into(), true)]);
+    let file = text(&search.trial(result).candidate);
+    assert!(file.contains("[scenario]\nname = \"cause\""), "{file}");
+    assert!(search.is_reduced(result) && search.reported_rate(result).1);
+    assert_eq!(search.lost_theme(result), Some("effect"));
+}
+
+#[test]
+fn slower_plan_does_not_win_by_having_fewer_faults() {
+    let targets = Targets::default();
+    let plan = episodes(&[("a", DEPOSE)]);
+    let mut search = Search::with_clues(&plan, &clues(1, 0, &[0]), GOAL, &targets);
+    finish(&mut search, None, |it| match text(it) {
+        file if !file.contains("inject isolate") => ran(it, false),
+        file if !file.contains("inject pause") => (hit(it), Duration::from_secs(180)),
+        _ => ran(it, true),
+    });
+    let expected = [
+        ("`inject pause n2`", false),
+        ("`inject isolate $old`", true),
+    ];
+    assert_eq!(verdicts(&search), expected.map(|(it, is)| (it.into(), is)));
+}
+
+#[test]
+fn attempt_that_was_cut_short_proves_nothing() {
+    let targets = Targets::default();
+    let plan = episodes(&[("a", "inject kill n1; heal all")]);
+    let mut search = Search::with_clues(&plan, &clues(1, 0, &[0]), GOAL, &targets);
+    finish(&mut search, None, |it| match text(it).contains("inject") {
+        true => ran(it, true),
+        false => (Outcome::Undecided, OVERHEAD),
+    });
+    assert_eq!(verdicts(&search), [("`inject kill n1`".into(), false)]);
+}
+
+#[test]
+fn lucky_plan_loses_its_place_and_a_rare_one_is_repeated() {
+    let targets = Targets::default();
+    let plan = episodes(&[("a", DEPOSE)]);
+    let mut search = Search::with_clues(&plan, &clues(1, 0, &[0]), GOAL, &targets);
+
+    // Every fifth repetition with the partition hits. So does the first run without it.
+    let (mut repetitions, mut has_luck) = (0, true);
+    finish(&mut search, None, |it| {
+        if !text(it).contains("inject isolate") {
+            return ran(it, std::mem::take(&mut has_luck));
+        }
+        let before = repetitions / 5;
+        repetitions += it.repeats;
+        ran(it, repetitions / 5 > before)
+    });
+    let result = &search.trial(search.result().unwrap()).candidate;
+    assert!(result.repeats >= 3, "{result}");
+    assert_eq!(verdicts(&search), [("`inject isolate $old`".into(), false)]);
+}
+
+#[test]
+fn short_budget_still_verifies_and_attempts_are_capped() {
+    let targets = Targets::default();
+    let budget = Some(Duration::from_secs(150));
+    let goal = Goal { budget, ..GOAL };
+    let mut search = Search::with_clues(&long_run(), &clues(30, 20, &[12]), goal, &targets);
+
+    let first = search.next(budget, 1).unwrap();
+    assert_eq!(first.label, "round 1 of cause");
+    let candidate = search.trial(first.trial).candidate.clone();
+    search.record(&first, Some((hit(&candidate), Duration::from_secs(5))));
+    let second = search.next(budget, 1).unwrap();
+    assert_eq!(second.cap, Some(Span::from_secs(16)));
+    search.record(&second, None);
+
+    let spent = finish(&mut search, budget, |it| {
+        ran(it, text(it).contains("inject isolate"))
+    });
+    assert!(Some(spent) <= budget, "{spent:?}");
+    assert!(search.reported_rate(search.result().unwrap()).1);
+}
+
+#[test]
+fn finding_that_never_recurs_is_not_reduced() {
+    let targets = Targets::default();
+    let plan = episodes(&[("a", DEPOSE)]);
+    let mut search = Search::with_clues(&plan, &clues(1, 0, &[0]), GOAL, &targets);
+    finish(&mut search, None, |it| ran(it, false));
+    assert_eq!(search.result(), None);
+    assert!(!search.is_reduced(search.best()));
+}
+
+#[test]
+fn schedule_keeps_both_faults_that_it_needs() {
+    let all = "kill n1,pause n2,isolate n3,kill n2,isolate leader,pause n1".split(',');
+    let timed = all.zip(1..).map(|(fault, at)| (fault, at * 8_000, 4_000));
+    let clues = Clues {
+        main: Duration::from_secs(60),
+        seen_after: Some(Duration::from_secs(42)),
+        begun_faults: vec![1, 2, 3, 4, 5],
+        suspect_faults: vec![5],
+        ..Clues::default()
+    };
+    let targets = Targets::default();
+    let mut search = Search::with_clues(&schedule(&Vec::from_iter(timed)), &clues, GOAL, &targets);
+
+    finish(&mut search, None, |it| {
+        let has = |fault| text(it).contains(fault);
+        ran(it, has("kill n1") && has("isolate leader"))
+    });
+    let expected = ["`kill n1`", "`isolate leader`"].map(|it| (it.to_owned(), true));
+    assert_eq!(verdicts(&search), expected);
+    let plan = &search.trial(search.result().unwrap()).candidate.plan;
+    assert!(
+        plan.phases.time <= Span::from_secs(8),
+        "{}",
+        plan.phases.time
+    );
+    assert_eq!((plan.cluster.nodes, plan.clients.worker_count()), (2, 2));
+}
+
+#[test]
+fn shortening_gaps_preserves_overlaps() {
+    let closer = schedule::without_gaps(&schedule(&[
+        ("kill n1", 10_000, 2_000),
+        ("isolate n2", 20_000, 6_000),
+        ("pause n3", 23_000, 9_000),
+        ("kill n1", 50_000, 1_000),
+    ]));
+    let times = closer.faults.scheduled().iter().map(|fault| fault.at_ms);
+    assert_eq!(Vec::from_iter(times), [1_000, 4_000, 7_000, 17_000]);
+    assert_eq!(closer.phases.time, Span::from_secs(21));
+}
+
+fn lines(plan: &Plan) -> String {
+    Vec::from_iter(plan.faults.all_steps().map(ToString::to_string)).join("; ")
+}
+
+#[test]
+fn steps_that_serve_a_fault_go_with_it() {
+    let without = |steps: &str, fault: &str| {
+        let is_removed = |_, step: &ordeal_nemesis::internal::Step| {
+            step.disturbs() && step.to_string().contains(fault)
+        };
+        let plan = episodes(&[("a", steps)]);
+        lines(&steps::without(&plan, is_removed, Span::from_secs(3)).unwrap())
+    };
+    assert_eq!(
+        without(DEPOSE, "isolate"),
+        "inject pause n2 as nap; heal nap; wait ok 3"
+    );
+
+    let both = "let $old = $leader; inject pause $old; inject isolate $old as cut; await cut; \
+                wait leader is not $old; heal all";
+    assert_eq!(
+        without(both, "isolate"),
+        "let $old = $leader; inject pause $old; wait leader is not $old or 3.0 elections; heal all"
+    );
+    assert_eq!(
+        without(both, "pause"),
+        both.replace("inject pause $old; ", "")
+    );
+}
+
+#[test]
+fn scenario_heals_earlier_rounds_by_name_and_reads_back_the_same() {
+    let round = "{ steps = ['let $a = $leader', 'inject isolate $a', 'heal earlier', \
+                 'wait leader is not $a'] }";
+    let text = format!("[[episode]]\ntheme = 'churn'\nround = [{round}, {round}]");
+    let plan = scenario::from_episodes(&parsed(&text)).unwrap();
+    let new_leader = "wait until leader is not $a within 15s";
+    assert_eq!(
+        lines(&plan),
+        format!(
+            "let $a = $leader; inject isolate $a as fault; {new_leader}; let $a = $leader; \
+             inject isolate $a; heal fault; {new_leader}; heal all; \
+             wait until serves $all within 15s; wait until ok 20 within 15s"
+        )
+    );
+
+    let written = Candidate::of(plan).with_repeats(3);
+    let read = Candidate::of(parsed(&written.to_toml(None).unwrap()));
+    assert_eq!((read.repeats, &read.plan.faults), (3, &written.plan.faults));
+}

@@ -1,0 +1,176 @@
+//! Runs the attempts of a [`Search`] side by side, and shows their progress.
+
+use super::summary::{Summary, rounded};
+use crate::campaign::shrink::{Attempt, Original, Outcome, Search};
+use crate::campaign::{JobResult, Parallelism, Replays};
+use crate::failure::Failure;
+use crate::output::console::print_error_line;
+use crate::plan::Plan;
+use parking_lot::{Condvar, Mutex};
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::PathBuf;
+
+/// The directory of the latest hit of each trial, by the trial's index.
+pub(super) type Examples = BTreeMap<usize, PathBuf>;
+
+/// A search in progress.
+pub(super) struct Driver<'a> {
+    original: &'a Original,
+    replays: &'a Replays<'a>,
+    summary: &'a Summary<'a>,
+    state: Mutex<State<'a>>,
+    /// Signals the end of an attempt, which may make further ones useful.
+    attempt_ended: Condvar,
+}
+
+struct State<'a> {
+    search: Search<'a>,
+    parallelism: Parallelism,
+    examples: Examples,
+    /// The trial whose plan is in the result's file.
+    saved: Option<usize>,
+    /// Whether no more attempts start.
+    is_over: bool,
+}
+
+impl<'a> Driver<'a> {
+    pub(super) fn new(
+        search: Search<'a>,
+        original: &'a Original,
+        replays: &'a Replays<'a>,
+        summary: &'a Summary<'a>,
+        parallelism: Parallelism,
+    ) -> Self {
+        Driver {
+            original,
+            replays,
+            summary,
+            state: Mutex::new(State {
+                search,
+                parallelism,
+                examples: Examples::new(),
+                saved: None,
+                is_over: false,
+            }),
+            attempt_ended: Condvar::new(),
+        }
+    }
+
+    /// Runs attempts until none is useful, the budget ends, or a signal arrives.
+    ///
+    /// # Errors
+    /// If a run has no verdict, or the best plan cannot be written.
+    pub(super) fn run(&self) -> Result<(), Failure> {
+        self.save_best(&mut self.state.lock())?;
+
+        let parallelism = self.state.lock().parallelism;
+        let jobs = vec![(); parallelism.most.into()];
+        self.replays.pool.work(jobs, parallelism, |()| {
+            let result = self.work();
+            self.state.lock().is_over |= result.is_err();
+            self.attempt_ended.notify_all();
+            result
+        })
+    }
+
+    pub(super) fn finish(self) -> (Search<'a>, Examples) {
+        let state = self.state.into_inner();
+        (state.search, state.examples)
+    }
+
+    /// Runs the next attempt, and records its result.
+    fn work(&self) -> Result<JobResult<()>, Failure> {
+        let Some((attempt, plan, text)) = self.next() else {
+            // The attempts that are still running can no longer change the result.
+            return Ok(JobResult {
+                is_last: true,
+                ..JobResult::default()
+            });
+        };
+
+        let (directory, checked) = self.replays.run(&plan, &text, "")?;
+        let checked = checked.as_deref();
+        let load_ratio = checked.map(|it| it.run.evidence.record.load_ratio());
+        let result = checked.and_then(|it| self.original.judge(&it.run.evidence, &it.verdict));
+
+        let mut state = self.state.lock();
+        let mut obsolete = Some(directory);
+        if let Some((outcome, took)) = &result {
+            let (label, took) = (&attempt.label, rounded(*took));
+            print_error_line(format_args!("  {label}: {}, in {took}", describe(outcome)));
+            if let Outcome::Hit(_) = outcome {
+                obsolete = obsolete.and_then(|own| state.examples.insert(attempt.trial, own));
+            }
+        }
+        // The undo log of an external cluster must stay, unless the run has ended in order.
+        if let Some(directory) = obsolete.filter(|_| checked.is_some() || !is_external(&plan)) {
+            let _ = fs::remove_dir_all(directory);
+        }
+
+        state.search.record(&attempt, result);
+        if let Some(load_ratio) = load_ratio {
+            state.parallelism = state.parallelism.after(load_ratio);
+        }
+        self.save_best(&mut state)?;
+        Ok(JobResult {
+            load_ratio,
+            again: Some(()),
+            is_last: false,
+        })
+    }
+
+    /// Waits until an attempt is useful. Returns it with its plan and the text of its file, or
+    /// `None` if the search is over.
+    fn next(&self) -> Option<(Attempt, Plan, String)> {
+        let pool = self.replays.pool;
+        let mut state = self.state.lock();
+        while !state.is_over && !pool.is_over() {
+            let jobs = state.parallelism.jobs;
+            if let Some(attempt) = state.search.next(pool.time_left(), jobs) {
+                let candidate = &state.search.trial(attempt.trial).candidate;
+                let text = candidate.to_toml(attempt.cap);
+                let text = text.expect("the search has validated the candidate");
+                return Some((attempt, candidate.plan.clone(), text));
+            }
+
+            if state.search.is_waiting() {
+                self.attempt_ended.wait(&mut state);
+            } else {
+                state.is_over = true;
+            }
+        }
+        None
+    }
+
+    /// Writes and announces the best plan, if it has changed.
+    fn save_best(&self, state: &mut State<'_>) -> Result<(), Failure> {
+        let best = state.search.best();
+        if state.saved.replace(best) == Some(best) {
+            return Ok(());
+        }
+
+        let trial = state.search.trial(best);
+        let (size, duration) = (&trial.candidate, rounded(trial.duration()));
+        let mut line = format!("best so far: {size}; a run takes {duration}");
+        if let Some(left) = self.replays.pool.time_left() {
+            line += &format!("; {} left", rounded(left));
+        }
+        print_error_line(line);
+        self.summary.save(&state.search, best)
+    }
+}
+
+fn is_external(plan: &Plan) -> bool {
+    plan.cluster.external().is_some()
+}
+
+fn describe(outcome: &Outcome) -> &'static str {
+    match outcome {
+        Outcome::Hit(_) => "recurred",
+        Outcome::Thin => "recurred, but the run could not have passed",
+        Outcome::Different => "recurred with other facts, so it may be another bug",
+        Outcome::Absent => "did not recur",
+        Outcome::Undecided => "undecided",
+    }
+}

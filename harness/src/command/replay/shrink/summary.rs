@@ -1,0 +1,134 @@
+//! The result of a shrink, as a file to hand over and as the last lines of the output.
+
+use super::super::subject::Subject;
+use super::conclusion::Conclusion;
+use crate::campaign::shrink::{Candidate, Search};
+use crate::config::span::Span;
+use crate::failure::Failure;
+use crate::output::printable;
+use crate::output::shell::quoted_path;
+use crate::store::confined;
+use std::fmt::Write as _;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+/// The most lines of a plan that are printed.
+const LISTED_LINES_MAX: usize = 60;
+
+/// The facts that the descriptions of all plans of one shrink share.
+pub(super) struct Summary<'a> {
+    pub(super) subject: &'a Subject,
+    /// The file of the result.
+    pub(super) path: PathBuf,
+}
+
+impl Summary<'_> {
+    /// Writes the plan of the trial `index`, and copies the programs that it needs next to it.
+    pub(super) fn save(&self, search: &Search<'_>, index: usize) -> Result<(), Failure> {
+        let mut candidate = search.trial(index).candidate.clone();
+        let mut write = || -> io::Result<()> {
+            if let Some(system) = &mut candidate.plan.cluster.system {
+                system.copy_programs(self.path.parent().expect("the path has a parent"))?;
+            }
+            let text = candidate.to_toml(None);
+            let text = text.expect("the search has validated the candidate");
+            confined::replace(
+                &self.path,
+                self.comment(search.trial(index).statement()) + &text,
+            )
+        };
+        write().map_err(Failure::writing(&self.path))
+    }
+
+    /// Returns the comment that states the finding, with a report's `statement` as an example.
+    fn comment(&self, statement: Option<&str>) -> String {
+        let run = self.subject.run.directory.name();
+        let run = printable::line(&run);
+        let mut text = format!("# Reproduces a finding of {run}: {}\n", self.subject.sought);
+        // A report's statement has a few sentences.
+        let statement = printable::line(statement.unwrap_or_default());
+        for sentence in statement.split_inclusive(". ") {
+            let _ = writeln!(text, "# {}", sentence.trim_end());
+        }
+        text
+    }
+
+    /// Describes the trial `index`, of which `example` is a run with the finding. There is a
+    /// `conclusion` if the trial has reached the required rate.
+    pub(super) fn describe(
+        &self,
+        search: &Search<'_>,
+        index: usize,
+        conclusion: Option<&Conclusion>,
+        example: Option<&Path>,
+    ) -> String {
+        let trial = search.trial(index);
+        let original = self.subject.plan();
+        let sought = &self.subject.sought;
+
+        let mut text = if search.is_reduced(index) {
+            self.comment(trial.statement()) + &listing(&trial.candidate)
+        } else {
+            format!("NOT REDUCED: no smaller plan showed {sought}; only what followed it is gone\n")
+        };
+        let _ = writeln!(text, "\nfrom  {}", Candidate::of(original.clone()));
+        let duration = rounded(trial.duration());
+        let _ = writeln!(text, "to    {}; a run takes {duration}", trial.candidate);
+
+        text += &self.describe_rate(search, index, conclusion.is_some());
+        if let Some(theme) = search.lost_theme(index) {
+            let _ = writeln!(
+                text,
+                "the original came from the episode {theme}, and this plan does not, so it may \
+                 show another bug"
+            );
+        }
+
+        text += "\n";
+        text += &conclusion.map(ToString::to_string).unwrap_or_default();
+        if let Some(run) = example {
+            let _ = writeln!(text, "report  {}/report.html", printable::path(run));
+            let _ = writeln!(text, "replay  ordeal replay {}", quoted_path(run));
+        }
+        let flag = if original.has_external_faults() {
+            " --allow-faults"
+        } else {
+            ""
+        };
+        text + &format!("run     ordeal run {}{flag}\n", quoted_path(&self.path))
+    }
+
+    fn describe_rate(&self, search: &Search<'_>, index: usize, is_reached: bool) -> String {
+        let sought = &self.subject.sought;
+        let (rate, is_verified) = search.reported_rate(index);
+        if rate.runs == 0 {
+            return "no run of this plan has ended; raise --budget\n".to_owned();
+        }
+
+        let caveat = match (is_reached, is_verified) {
+            (true, true) => "",
+            (true, false) => "no time was left to verify that rate, so it may be too high\n",
+            (false, _) => "no plan was found that reaches --rate; lower it, or raise --budget\n",
+        };
+        format!("{sought} recurred in {rate}\n{caveat}")
+    }
+}
+
+/// Returns the steps of `candidate`.
+fn listing(candidate: &Candidate) -> String {
+    let lines = candidate.listing();
+    let mut text = String::new();
+    for line in lines.iter().take(LISTED_LINES_MAX) {
+        let _ = writeln!(text, "{}", printable::line(line));
+    }
+    if lines.len() > LISTED_LINES_MAX {
+        text += "The plan's file has the rest.\n";
+    }
+    text
+}
+
+/// Rounds `time` up to whole seconds.
+pub(super) fn rounded(time: Duration) -> Span {
+    Span::from_secs(time.as_secs() + u64::from(time.subsec_nanos() > 0))
+}
