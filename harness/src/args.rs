@@ -94,7 +94,7 @@ pub(crate) enum Command {
     Accept(AcceptArgs),
     /// Repeat a run's plan to measure how often its violation recurs, or to confirm a fix
     Replay(ReplayArgs),
-    /// Find the smallest plan that still reproduces a run's violation
+    /// Find a short scenario that still reproduces a run's violation
     Shrink(ShrinkArgs),
     /// Check a run again, or check history files from Jepsen, porcupine or Elle
     Check(CheckArgs),

@@ -137,8 +137,7 @@ pub(super) fn reductions(candidate: &Candidate, clues: &Clues) -> Vec<Proposal> 
         }),
         simply("without the extra clients", without_extra_clients),
         simply("half of the clients", with_half_of_the_clients),
-        simply("3 nodes", |plan| with_nodes(plan, 3)),
-        simply("2 nodes", |plan| with_nodes(plan, 2)),
+        simply("three nodes", with_three_nodes),
     ]);
 
     // A plan that has become short gets more repetitions, if it ends with a recovered cluster.
@@ -166,7 +165,7 @@ fn only_suspect_actions(candidate: &Candidate, clues: &Clues) -> Vec<Proposal> {
     let mut all = Vec::new();
     for count in 1..=clues.suspect_actions.len() {
         let actions = clues.suspect_actions[..count].to_vec();
-        let label = format!("only the faults `{}`", actions.join("` and `"));
+        let label = format!("only the faults `{}`", actions.join("`, `"));
         all.push(Proposal::new(label, clues.scaled(1.0), move |plan| {
             let is_other =
                 |_, step: &Step| step.disturbs() && !actions.contains(&steps::action_of(step));
@@ -354,13 +353,13 @@ fn with_half_of_the_clients(plan: &Plan) -> Option<Plan> {
     Some(plan)
 }
 
-/// Uses at most `count` nodes. With several roles, that would give the faults' nodes other roles.
-fn with_nodes(plan: &Plan, count: u16) -> Option<Plan> {
+/// Uses at most three nodes. With several roles, that would give the faults' nodes other roles.
+fn with_three_nodes(plan: &Plan) -> Option<Plan> {
     if plan.cluster.topology().roles.len() > 1 {
         return None;
     }
     let mut plan = plan.clone();
-    plan.cluster.nodes = plan.cluster.nodes.min(count);
+    plan.cluster.nodes = plan.cluster.nodes.min(3);
     Some(plan)
 }
 

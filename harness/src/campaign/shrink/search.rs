@@ -184,13 +184,13 @@ impl<'a> Search<'a> {
         for (index, trial) in self.trials.iter().enumerate() {
             if trial.duration() <= time && self.needs_attempt(index, best) {
                 let promise = self.promise(&trial.label, trial.duration());
-                choices.push((promise, Choice::Trial(index)));
+                choices.extend(promise.zip(Some(Choice::Trial(index))));
             }
         }
         for (index, proposal) in self.trials[best].untried.iter().enumerate() {
             if proposal.duration <= time {
                 let promise = self.promise(&proposal.label, proposal.duration);
-                choices.push((promise, Choice::Untried(index)));
+                choices.extend(promise.zip(Some(Choice::Untried(index))));
             }
         }
         choices.sort_by(|(one, _), (other, _)| other.total_cmp(one));
@@ -210,16 +210,21 @@ impl<'a> Search<'a> {
         chosen
     }
 
-    /// Returns the hits per second that the change `label` promises, after its results on any plan.
-    /// An untried change starts with half a hit, so misses give all changes the same time.
-    fn promise(&self, label: &str, duration: Duration) -> f64 {
-        let mut hits = 0.5;
-        let mut attempts = 1.0;
+    /// Returns the hits per second that the change `label` promises after its results on any plan,
+    /// or `None` if it has missed too often. An untried change starts with half a hit, so misses
+    /// give all changes the same time.
+    fn promise(&self, label: &str, duration: Duration) -> Option<f64> {
+        let mut rate = Rate::default();
+        let mut started = 0;
         for trial in self.trials.iter().filter(|trial| trial.label == label) {
-            hits += f64::from(trial.selection.rate.hits);
-            attempts += f64::from(trial.selection.started());
+            rate = rate + trial.selection.rate;
+            started += trial.selection.started();
         }
-        hits / attempts / duration.as_secs_f64()
+        if rate.hits == 0 && self.has_missed_rate(rate) {
+            return None;
+        }
+        let chance = (f64::from(rate.hits) + 0.5) / f64::from(started + 1);
+        Some(chance / duration.as_secs_f64())
     }
 
     /// Returns true if another attempt would help to decide whether the trial `index` is the best.
@@ -229,6 +234,7 @@ impl<'a> Search<'a> {
         let is_open = attempts.rate.hits + attempts.active < CONFIRMING_HITS
             && attempts.started() < self.goal.times
             && trial.verification.started() == 0
+            && !trial.was_thin()
             && !self.has_missed_rate(attempts.rate);
         is_open && (index == best || self.may_win(index))
     }
@@ -236,7 +242,7 @@ impl<'a> Search<'a> {
     /// Returns true if the trial `index` would be the best, were it and its rivals confirmed.
     fn may_win(&self, index: usize) -> bool {
         let others = self.trials.iter().enumerate();
-        let rivals = others.filter(|(other, it)| *other != index && self.keeps_rate(it));
+        let rivals = others.filter(|(other, it)| *other != index && self.is_eligible(it));
         let mut scores = Vec::from_iter(rivals.map(|(other, it)| (other, it.hoped_score())));
         scores.push((index, self.trials[index].hoped_score()));
         best_of(&scores) == Some(index)
@@ -335,9 +341,8 @@ impl<'a> Search<'a> {
 
         // A plan that shows the finding only sometimes, or exercises too little, may only need
         // more repetitions.
-        let rate = trial.rate();
-        let with_finding = trial.selection.with_finding + trial.verification.with_finding;
-        if with_finding > 0 && rate.hits < rate.runs {
+        let Rate { hits, runs } = trial.rate();
+        if trial.was_thin() || (1..runs).contains(&hits) {
             let (candidate, longer) = (trial.candidate.clone(), trial.twice_as_long());
             self.add(&longer, &candidate, attempt.trial);
         }
@@ -350,26 +355,33 @@ impl<'a> Search<'a> {
     /// Returns the index of the best trial so far, however few its attempts.
     pub(crate) fn best(&self) -> usize {
         let with_hits = || self.best_among(|trial| trial.rate().hits > 0);
-        let keeping_rate = self.best_among(|trial| self.keeps_rate(trial));
-        keeping_rate.or_else(with_hits).unwrap_or(START)
+        let eligible = self.best_among(|trial| self.is_eligible(trial));
+        eligible.or_else(with_hits).unwrap_or(START)
     }
 
     /// Returns the index of the best trial that has enough hits to be handed over, if any has.
     pub(crate) fn result(&self) -> Option<usize> {
         let Goal { rate, times, .. } = self.goal;
-        let has_enough_hits = |trial: &Trial| self.own_rate(trial).reaches(rate, times);
-        self.best_among(|trial| self.keeps_rate(trial) && has_enough_hits(trial) == Some(true))
+        let has_enough_hits = |trial: &Trial| {
+            self.keeps_rate(trial) && self.own_rate(trial).reaches(rate, times) == Some(true)
+        };
+        let never_thin = self.best_among(|trial| has_enough_hits(trial) && !trial.was_thin());
+        never_thin.or_else(|| self.best_among(has_enough_hits))
     }
 
-    fn best_among(&self, is_eligible: impl Fn(&Trial) -> bool) -> Option<usize> {
+    fn best_among(&self, is_allowed: impl Fn(&Trial) -> bool) -> Option<usize> {
         let eligible = self
             .trials
             .iter()
             .enumerate()
-            .filter(|(_, it)| is_eligible(it));
+            .filter(|(_, it)| is_allowed(it));
         best_of(&Vec::from_iter(
             eligible.map(|(index, it)| (index, it.score())),
         ))
+    }
+
+    fn is_eligible(&self, trial: &Trial) -> bool {
+        self.keeps_rate(trial) && !trial.was_thin()
     }
 
     /// Returns true if `trial` has the required rate so far, and has not failed its verification.

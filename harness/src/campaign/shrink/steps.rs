@@ -8,9 +8,9 @@
 use crate::config::span::Span;
 use crate::plan::{Faults, Plan, Variants};
 use ordeal_nemesis::internal::{Control, Episode, Heal, Round, Step, StepTime, WaitLimit};
-use ordeal_nemesis::scenario::Condition;
+use ordeal_nemesis::scenario::{Condition, Workload};
 use std::collections::BTreeSet;
-use std::mem::take;
+use std::mem::{replace, take};
 
 /// The name by which `heal` refers to the faults of an episode's earlier rounds.
 pub(super) const EARLIER: &str = "earlier";
@@ -27,7 +27,10 @@ pub(super) fn are_editable(plan: &Plan) -> bool {
 
 /// Returns true if `step` can be removed for its own sake. The others only serve further steps.
 pub(super) fn is_removable(step: &Step) -> bool {
-    !matches!(step, Step::Let { .. } | Step::Heal(_) | Step::Workload(_))
+    !matches!(
+        step,
+        Step::Let { .. } | Step::Heal(_) | Step::Workload(Workload::Resume)
+    )
 }
 
 /// Returns the action of the fault that `step` has, such as `kill`.
@@ -114,7 +117,7 @@ fn remove(lists: &mut [Vec<Step>], is_removed: &mut impl FnMut(&Step) -> bool) {
     without_unused_names(lists);
 }
 
-/// The faults that remain at some point of a list of steps.
+/// The faults and holds that remain at some point of a list of steps.
 #[derive(Default)]
 struct Remainder {
     /// The faults that may be active, each with its name if it has one.
@@ -123,6 +126,8 @@ struct Remainder {
     removed_names: BTreeSet<String>,
     /// Whether the latest fault was removed.
     lacks_latest: bool,
+    /// Whether the clients are held.
+    is_held: bool,
 }
 
 impl Remainder {
@@ -166,6 +171,10 @@ impl Remainder {
             }
             Step::Control(Control::Lag(_) | Control::Release { .. } | Control::Drop(_)) => {
                 has_faults
+            }
+            Step::Workload(change) => {
+                let was_held = replace(&mut self.is_held, *change == Workload::Hold);
+                was_held != self.is_held
             }
             _ => true,
         }

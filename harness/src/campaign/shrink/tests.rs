@@ -175,6 +175,26 @@ fn attempt_that_was_cut_short_proves_nothing() {
 }
 
 #[test]
+fn plan_that_sometimes_tests_too_little_is_not_chosen() {
+    let targets = Targets::default();
+    let plan = episodes(&[("a", "inject kill n1; heal all; wait ok 7")]);
+    let mut search = Search::with_clues(&plan, &clues(1, 0, &[0]), GOAL, &targets);
+
+    // Without its waits for operations, every third run is thin.
+    let mut runs = 0;
+    finish(&mut search, None, |it| {
+        runs += u32::from(!text(it).contains("wait ok"));
+        match text(it) {
+            file if !file.contains("inject kill") => ran(it, false),
+            file if !file.contains("wait ok") && runs % 3 == 0 => (Outcome::Thin, OVERHEAD),
+            _ => ran(it, true),
+        }
+    });
+    let file = text(&search.trial(search.result().unwrap()).candidate);
+    assert!(runs > 0 && file.contains("wait ok"), "{file}");
+}
+
+#[test]
 fn lucky_plan_loses_its_place_and_a_rare_one_is_repeated() {
     let targets = Targets::default();
     let plan = episodes(&[("a", DEPOSE)]);
@@ -253,7 +273,7 @@ fn schedule_keeps_both_faults_that_it_needs() {
         "{}",
         plan.phases.time
     );
-    assert_eq!((plan.cluster.nodes, plan.clients.worker_count()), (2, 2));
+    assert_eq!((plan.cluster.nodes, plan.clients.worker_count()), (3, 3));
 }
 
 #[test]

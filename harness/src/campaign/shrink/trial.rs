@@ -94,6 +94,11 @@ impl Trial {
         self.selection.rate + self.verification.rate
     }
 
+    /// Returns true if an attempt had the finding, but could not have passed without it.
+    pub(super) fn was_thin(&self) -> bool {
+        self.selection.with_finding + self.verification.with_finding > self.rate().hits
+    }
+
     /// Returns the mean duration of an attempt.
     pub(crate) fn duration(&self) -> Duration {
         let took = self.selection.took.saturating_add(self.verification.took);

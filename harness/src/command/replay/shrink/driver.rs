@@ -168,7 +168,7 @@ fn is_external(plan: &Plan) -> bool {
 fn describe(outcome: &Outcome) -> &'static str {
     match outcome {
         Outcome::Hit(_) => "recurred",
-        Outcome::Thin => "recurred, but the run could not have passed",
+        Outcome::Thin => "recurred, but tested too little or was cut short",
         Outcome::Different => "recurred with other facts, so it may be another bug",
         Outcome::Absent => "did not recur",
         Outcome::Undecided => "undecided",
