@@ -426,7 +426,7 @@ mod tests {
         use nix::spawn::{PosixSpawnAttr, PosixSpawnFileActions, posix_spawnp};
         use nix::{fcntl::OFlag, sys::stat::Mode};
 
-        // The child opens a FIFO before it executes its program, and blocks until that has a writer.
+        // Before it executes its program, the child blocks in opening a FIFO.
         let directory = tempfile::tempdir().unwrap();
         let fifo = directory.path().join("fifo");
         unistd::mkfifo(&fifo, Mode::S_IRWXU).unwrap();

@@ -180,8 +180,8 @@ impl Replays<'_> {
         (progress.into_inner().tally, result)
     }
 
-    /// Runs the file `text`, which tests the target of `plan`, in a directory whose name starts with
-    /// `prefix`. Returns that directory, and the run unless it was interrupted before its verdict.
+    /// Runs the file `text`, which tests the target of `plan`, in a directory whose name starts
+    /// with `prefix`. Returns that directory, and the run unless a signal prevented its verdict.
     ///
     /// # Errors
     /// If the run has no verdict for another reason.

@@ -20,6 +20,7 @@ mod reductions;
 mod scenario;
 mod schedule;
 mod search;
+mod standings;
 mod steps;
 #[cfg(test)]
 mod tests;
@@ -27,5 +28,6 @@ mod trial;
 
 pub(crate) use candidate::{Candidate, PlannedFault};
 pub(crate) use recurrence::{Original, Outcome};
-pub(crate) use search::{Attempt, Goal, Search};
+pub(crate) use search::{Attempt, Search};
+pub(crate) use standings::{Goal, Standings};
 pub(crate) use steps::{action_in, action_of};

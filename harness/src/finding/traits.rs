@@ -35,11 +35,13 @@ impl Traits {
     }
 
     /// Returns those that say something about a bug of `kind`. A lost or duplicated write is only
-    /// the bug's victim, and the next victim may be of another type.
+    /// the bug's victim, and the next victim may be of another type. A bug that lets a cut-off node
+    /// answer also shows under delays and pauses, whereas other bugs never cause such an answer.
     pub(crate) fn stable_for(mut self, kind: &AnomalyKind) -> Traits {
         if kind.is_loss() || *kind == AnomalyKind::DuplicatedWrite {
             (self.operation, self.answered_by) = (None, None);
         }
+        self.cut_off.take_if(|is_cut_off| *is_cut_off);
         self
     }
 

@@ -362,7 +362,7 @@ fn log_pattern_covers_the_life_of_the_answering_process() {
     for (before, code) in [("", 0), (restart, 64)] {
         let results = Results::new();
         results.build_kv(&[STALE_READS]);
-        let settings = "seed = 1\nnodes = 3\nworkload = 'register'\nrate = 20\nconcurrency = 3";
+        let settings = "seed = 1\nnodes = 3\nworkload = 'register'\nrate = 50";
         results.plan(&script(settings, &format!("{before}{stale_read}")));
         results.simulated(RUN, 1);
 

@@ -120,7 +120,7 @@ impl Candidate {
     }
 
     /// Returns the text of the plan's file, or `None` if its faults cannot be repeated that often.
-    /// `cap` limits the time of its steps. A schedule needs no cap, because its time is fixed.
+    /// `cap` limits the time of its steps. A plan that fills a fixed time needs no cap.
     pub(crate) fn to_toml(&self, cap: Option<Span>) -> Option<String> {
         let mut repeated = match &self.plan.faults {
             Faults::Scenario(own) => {
@@ -136,7 +136,9 @@ impl Candidate {
                 Variants::of(&self.plan).with_episodes(all.collect()).ok()?
             }
         };
-        repeated.phases.time = cap.unwrap_or(repeated.phases.time);
+        if let Some(cap) = cap.filter(|_| !repeated.faults.fills_time()) {
+            repeated.phases.time = cap;
+        }
         Some(repeated.to_toml())
     }
 

@@ -41,6 +41,8 @@ pub(crate) struct Clues {
     pub(super) workload: Option<String>,
     /// The sentence with which the run's report states it.
     pub(super) statement: Option<String>,
+    /// Whether it differs from the original in a fact that may vary between the runs of one bug.
+    pub(super) has_other_facts: bool,
 }
 
 /// One execution of a round.
@@ -53,6 +55,8 @@ pub(super) struct PlayedRound {
     /// Its times. The first round includes the episode's setup, and the last its recovery.
     pub(super) start: Time,
     pub(super) end: Time,
+    /// The length of its episode's setup.
+    pub(super) setup: Duration,
 }
 
 impl PlayedRound {
@@ -72,7 +76,10 @@ impl Clues {
 
         let mut rounds = played_rounds(evidence);
         rounds.retain(|round| round.start <= seen);
-        let has_begun = |fault: &&Fault| fault.start().is_some_and(|start| start <= seen);
+        let has_begun = |fault: &&Fault| {
+            let start = fault.began.or(fault.start());
+            start.is_some_and(|start| start <= seen)
+        };
         let begun_faults = timeline.faults.iter().filter(has_begun);
 
         let mut suspect_faults = Vec::new();
@@ -122,6 +129,7 @@ impl Clues {
             suspect_actions,
             workload: incident.and_then(|it| it.workload.clone()),
             statement: incident.and_then(|it| it.statement.clone()),
+            has_other_facts: false,
         }
     }
 
@@ -159,6 +167,10 @@ fn played_rounds(evidence: &Evidence) -> Vec<PlayedRound> {
         // An episode that ended in its setup has no record of a round.
         let count = record.rounds.len().max(1).min(planned_count);
         let mut start = Time(record.start_ns);
+        let first_fault = record.rounds.first().map_or(0, |first| first.start_ns);
+        let has_setup = planned.get(episode).is_some_and(|it| !it.setup.is_empty());
+        let setup = between(start, Time(first_fault)) * u32::from(has_setup);
+
         for round in 0..count {
             let is_last = round + 1 == count;
             let end = Time(if is_last {
@@ -171,6 +183,7 @@ fn played_rounds(evidence: &Evidence) -> Vec<PlayedRound> {
                 round,
                 start,
                 end,
+                setup,
             });
             start = end;
         }

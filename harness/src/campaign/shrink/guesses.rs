@@ -16,7 +16,7 @@ use ordeal_checker::render::counted;
 use ordeal_nemesis::internal::{Episode, Step};
 use std::time::Duration;
 
-/// The time for which a guess repeats its rounds.
+/// The least time for which a guess repeats its rounds.
 const REPEATED_FOR: Span = Span::from_secs(10);
 
 /// The clients with which a guess runs.
@@ -109,6 +109,12 @@ pub(super) fn guesses(plan: &Plan, clues: &Clues) -> Vec<Proposal> {
     guesses
 }
 
+/// Returns the one best guess for a later incident, if it has a suspect round.
+pub(super) fn likeliest_round(plan: &Plan, clues: &Clues) -> Option<Proposal> {
+    let round = clues.rounds[*clues.suspect_rounds.first()?];
+    Some(only_rounds(plan, vec![round], Clients::Few, clues))
+}
+
 /// Returns the sets of rounds that may suffice, as indexes into those of `clues`.
 fn suspect_rounds(clues: &Clues) -> Vec<(Vec<usize>, Clients)> {
     let Some((&likeliest, others)) = clues.suspect_rounds.split_first() else {
@@ -145,9 +151,11 @@ fn only_faults(plan: &Plan, ids: &[u32], clues: &Clues) -> Proposal {
 
 /// Proposes to repeat only these `rounds` of `plan`, of which there is at least one.
 fn only_rounds(plan: &Plan, rounds: Vec<PlayedRound>, clients: Clients, clues: &Clues) -> Proposal {
-    let length: Duration = rounds.iter().map(|round| round.length()).sum();
-    let mut fitting = (1..=REPEATS_MAX).rev();
-    let repeats = fitting.find(|count| length * *count <= REPEATED_FOR.0);
+    let mut length: Duration = rounds.iter().map(|round| round.length()).sum();
+    for own in by_episode(&rounds).filter(|own| own[0].round > 0) {
+        length += own[0].setup;
+    }
+    let repeats = (1..REPEATS_MAX).find(|count| length * *count >= REPEATED_FOR.0);
 
     // Guesses that repeat their rounds get the same estimate, so that they are tried in order.
     let main = length.max(REPEATED_FOR.0);
@@ -170,7 +178,7 @@ fn only_rounds(plan: &Plan, rounds: Vec<PlayedRound>, clients: Clients, clues: &
             (Clients::All, workload) => with_one_workload(plan, workload),
         })
     });
-    proposal.with_repeats(repeats.unwrap_or(1))
+    proposal.with_repeats(repeats.unwrap_or(REPEATS_MAX))
 }
 
 /// Returns the episode of `round`. Its run may have repeated the episodes of `plan`.
@@ -199,14 +207,16 @@ fn describe(plan: &Plan, rounds: &[PlayedRound]) -> String {
     }
 }
 
+/// Divides `rounds` into those of each execution of an episode.
+fn by_episode(rounds: &[PlayedRound]) -> impl Iterator<Item = &[PlayedRound]> {
+    rounds
+        .chunk_by(|earlier, later| earlier.episode == later.episode && earlier.round < later.round)
+}
+
 /// Returns a plan that plays these `rounds` of `plan` once, each after the setup of its episode.
 fn with_rounds(plan: &Plan, rounds: &[PlayedRound]) -> Option<Plan> {
-    let is_same_episode = |earlier: &PlayedRound, later: &PlayedRound| {
-        earlier.episode == later.episode && earlier.round < later.round
-    };
-
     let mut episodes = Vec::new();
-    for own in rounds.chunk_by(is_same_episode) {
+    for own in by_episode(rounds) {
         let episode = episode_of(plan, own[0])?;
         let kept = own.iter().map(|it| episode.rounds.get(it.round).cloned());
         episodes.push(Episode {

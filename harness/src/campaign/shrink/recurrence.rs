@@ -6,21 +6,48 @@
 use super::clues::{self, Clues};
 use crate::campaign::replay::Tally;
 use crate::evidence::Evidence;
+use crate::finding::anomaly_kind::AnomalyKind;
+use crate::finding::axis::Axis;
 use crate::finding::facts::{Group, Incident};
 use crate::finding::signature::Signature;
 use crate::verdict::Verdict;
 use ordeal_checker::verdict::Validity;
 use std::time::Duration;
 
+/// The most incidents after the first whose rounds are guessed at.
+const LATER_INCIDENTS_MAX: usize = 8;
+
 /// The finding that a shrink looks for, as its original run shows it.
 pub(crate) struct Original {
-    symptom: Signature,
+    pub(super) symptom: Signature,
     /// The occurrence that the run's report leads with.
-    incident: Option<Incident>,
-    /// Whether a plan must exercise enough to pass once the bug is fixed. A plan cannot be held to
-    /// that if even the original did not.
-    needs_coverage: bool,
+    pub(super) incident: Option<Incident>,
+    pub(super) coverage: Coverage,
+    /// The clues to that incident.
     pub(super) clues: Clues,
+    /// The clues to later incidents with the same stable facts.
+    pub(super) later_clues: Vec<Clues>,
+}
+
+/// Whether a run has exercised enough to pass, were it not for its findings.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) enum Coverage {
+    Enough,
+    Thin,
+    /// A stop, a crash or an outage kept it from doing more.
+    Unknown,
+}
+
+impl Coverage {
+    fn of(verdict: &Verdict) -> Self {
+        if verdict.coverage.validity == Validity::Valid {
+            Coverage::Enough
+        } else if verdict.progress.validity == Validity::Invalid || verdict.interrupted.is_some() {
+            Coverage::Unknown
+        } else {
+            Coverage::Thin
+        }
+    }
 }
 
 /// The meaning of one attempt.
@@ -29,8 +56,8 @@ pub(crate) enum Outcome {
     /// The finding recurred.
     Hit(Box<Clues>),
     /// It recurred, but the run was cut short, or exercised too little to pass without the bug.
-    Thin,
-    /// Its symptom recurred, with other facts.
+    Thin(Box<Clues>),
+    /// Its symptom recurred, with other stable facts.
     Different,
     /// The run was complete, and did not have it.
     Absent,
@@ -40,13 +67,23 @@ pub(crate) enum Outcome {
 
 impl Original {
     pub(crate) fn of(symptom: &Signature, evidence: &Evidence, verdict: &Verdict) -> Self {
-        let incident = incidents(verdict, symptom).first().copied();
-        Original {
+        let all = incidents(verdict, symptom);
+        let first = all.first().copied();
+        let mut original = Original {
             symptom: symptom.clone(),
-            incident: incident.cloned(),
-            needs_coverage: !is_thin(verdict),
-            clues: Clues::of(evidence, verdict, incident),
+            incident: first.cloned(),
+            coverage: Coverage::of(verdict),
+            clues: Clues::of(evidence, verdict, first),
+            later_clues: Vec::new(),
+        };
+
+        // If the symptom has a message, later incidents of its kind may have another.
+        if symptom.message.is_none() {
+            let alike = all.into_iter().skip(1).filter(|it| original.is_like(it));
+            let clues = alike.map(|it| Clues::of(evidence, verdict, Some(it)));
+            original.later_clues = clues.take(LATER_INCIDENTS_MAX).collect();
         }
+        original
     }
 
     /// Returns the outcome of an attempt and its duration, or `None` if a signal ended it.
@@ -55,25 +92,40 @@ impl Original {
         evidence: &Evidence,
         verdict: &Verdict,
     ) -> Option<(Outcome, Duration)> {
+        if verdict.signal.is_some() {
+            return None;
+        }
         let tally = Tally::of(verdict, &self.symptom);
         let was_capped = evidence.record.is_time_up && !evidence.plan.faults.fills_time();
         let own = incidents(verdict, &self.symptom);
-        let alike = own.iter().copied().find(|it| self.is_like(it));
+        let alike = own.iter().copied().filter(|it| self.is_like(it));
+        let closest = alike.min_by_key(|it| self.has_other_facts(it));
 
-        let outcome = if verdict.signal.is_some() {
-            return None;
-        } else if tally.rate.hits == 0 && (was_capped || tally.undecided > 0) {
+        let clues = || {
+            Box::new(Clues {
+                has_other_facts: closest.is_some_and(|it| self.has_other_facts(it)),
+                ..Clues::of(evidence, verdict, closest)
+            })
+        };
+        let outcome = if tally.rate.hits == 0 && (was_capped || tally.undecided > 0) {
             Outcome::Undecided
         } else if tally.rate.hits == 0 {
             Outcome::Absent
-        } else if alike.is_none() && !own.is_empty() {
+        } else if closest.is_none() && !own.is_empty() {
             Outcome::Different
-        } else if was_capped || (self.needs_coverage && is_thin(verdict)) {
-            Outcome::Thin
+        } else if was_capped || Coverage::of(verdict) == Coverage::Thin {
+            Outcome::Thin(clues())
         } else {
-            Outcome::Hit(Box::new(Clues::of(evidence, verdict, alike)))
+            Outcome::Hit(clues())
         };
         Some((outcome, clues::duration(evidence, verdict)))
+    }
+
+    /// Returns true if a cut-off node answered in only one of `other` and the original incident.
+    fn has_other_facts(&self, other: &Incident) -> bool {
+        let own = self.incident.as_ref().and_then(|it| it.traits.cut_off);
+        own.zip(other.traits.cut_off)
+            .is_some_and(|(own, other)| own != other)
     }
 
     /// Returns true if no stable fact of `other` contradicts the original incident.
@@ -90,8 +142,13 @@ impl Original {
 
 /// Returns the incidents of the kind of `symptom`. The first is that of its finding.
 fn incidents<'a>(verdict: &'a Verdict, symptom: &Signature) -> Vec<&'a Incident> {
-    let all = verdict.groups.iter().flat_map(Group::incidents);
-    let mut own = Vec::from_iter(all.filter(|it| it.anomaly_kind() == symptom.kind));
+    let all = || verdict.groups.iter().flat_map(Group::incidents);
+    let mut own = Vec::from_iter(all().filter(|it| it.anomaly_kind() == symptom.kind));
+
+    // Timing decides whether such an incident gets a more precise kind, such as `stale read`.
+    if own.is_empty() && symptom.kind == AnomalyKind::NotLinearizable {
+        own.extend(all().filter(|it| it.axis == Axis::Consistency));
+    }
 
     // Crashes with different messages share a group, so only their times identify them.
     let mut findings = verdict.findings.iter();
@@ -101,10 +158,37 @@ fn incidents<'a>(verdict: &'a Verdict, symptom: &Signature) -> Vec<&'a Incident>
     own
 }
 
-/// Returns true if the run exercised too little, although no stop, crash or outage kept it from
-/// doing more.
-fn is_thin(verdict: &Verdict) -> bool {
-    verdict.coverage.validity != Validity::Valid
-        && verdict.progress.validity != Validity::Invalid
-        && verdict.interrupted.is_none()
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tests::parse;
+    use serde_json::{Value, json};
+
+    fn is_like(kind: AnomalyKind, own: &Value, other: &Value) -> bool {
+        let incident = |traits| -> Incident {
+            parse(json!({ "axis": "consistency", "kind": "", "example": [0, 0], "traits": traits }))
+        };
+        let original = Original {
+            symptom: Signature::of_kind(kind),
+            incident: Some(incident(own)),
+            coverage: Coverage::Enough,
+            clues: Clues::default(),
+            later_clues: Vec::new(),
+        };
+        original.is_like(&incident(other))
+    }
+
+    #[test]
+    fn only_stable_facts_tell_bugs_apart() {
+        use AnomalyKind::{LostWrite, StaleRead};
+        let leader = json!({ "answered_by": "leader", "cut_off": false });
+        let follower = json!({ "answered_by": "follower", "cut_off": false });
+        let cut_off = json!({ "answered_by": "leader", "cut_off": true });
+
+        assert!(!is_like(StaleRead, &leader, &follower));
+        assert!(is_like(LostWrite, &leader, &follower));
+        assert!(!is_like(StaleRead, &leader, &cut_off));
+        assert!(is_like(StaleRead, &cut_off, &leader));
+        assert!(is_like(StaleRead, &leader, &json!({})));
+    }
 }

@@ -28,8 +28,6 @@ pub(super) struct Proposal {
     pub(super) label: String,
     /// The estimated duration of an attempt.
     pub(super) duration: Duration,
-    /// The fault that it removes, if that is its purpose.
-    pub(super) removed: Option<PlannedFault>,
     change: Change,
     repeats: Option<u32>,
 }
@@ -43,7 +41,6 @@ impl Proposal {
         Proposal {
             label: label.into(),
             duration,
-            removed: None,
             change: Box::new(change),
             repeats: None,
         }
@@ -70,7 +67,6 @@ impl Proposal {
     pub(super) fn without(candidate: &Candidate, fault: PlannedFault, clues: &Clues) -> Self {
         let label = format!("without {}", fault.describe(&candidate.plan));
         let idle_time = idle_time(candidate, clues);
-        let removed = Some(fault.clone());
 
         let change = move |plan: &Plan| match &fault {
             PlannedFault::Scheduled(own) => Some(schedule::with_faults(plan, |id| id != *own)),
@@ -79,10 +75,7 @@ impl Proposal {
                 steps::without(plan, |_, step| PlannedFault::of(step) == fault, idle_time)
             }
         };
-        Proposal {
-            removed,
-            ..Proposal::new(label, clues.scaled(1.0), change)
-        }
+        Proposal::new(label, clues.scaled(1.0), change)
     }
 
     pub(super) fn apply(&self, candidate: &Candidate) -> Option<Candidate> {
@@ -114,6 +107,7 @@ pub(super) fn reductions(candidate: &Candidate, clues: &Clues) -> Vec<Proposal> 
             one_workload,
         ),
         simply("without the closing steps", without_closing),
+        simply("without the setup", without_setup),
     ];
     all.extend(without_chunks(candidate, clues));
 
@@ -269,6 +263,15 @@ fn without_closing(plan: &Plan) -> Option<Plan> {
     let mut plan = plan.clone();
     plan.phases.closing = ClosingSteps::default();
     Some(plan)
+}
+
+fn without_setup(plan: &Plan) -> Option<Plan> {
+    let mut episodes = plan.faults.episodes().to_vec();
+    for episode in &mut episodes {
+        episode.setup.clear();
+    }
+    let changed = Variants::of(plan).with_episodes(episodes).ok();
+    changed.filter(|_| steps::are_editable(plan))
 }
 
 /// If `plan` runs a mix of workloads, keeps only the one that is `wanted`. If no workload showed

@@ -20,12 +20,13 @@ const OPERATIONS_PER_WRITE: u64 = 4;
 const FINAL_WRITES: u64 = 5;
 
 /// Returns `plan` with a scenario in place of its episodes, or `None` if it has none, or if a
-/// scenario cannot express them.
+/// scenario cannot express them. It has one name, so they must have one theme.
 pub(super) fn from_episodes(plan: &Plan) -> Option<Plan> {
     let episodes = plan.faults.episodes();
     let name = episodes.last()?.theme.clone();
     let mut rounds = episodes.iter().flat_map(|episode| &episode.rounds);
-    if rounds.any(|round| round.terms.is_some()) || episodes.iter().any(|it| it.shard.is_some()) {
+    let is_plain = |episode: &Episode| episode.theme == name && episode.shard.is_none();
+    if rounds.any(|round| round.terms.is_some()) || !episodes.iter().all(is_plain) {
         return None;
     }
 
@@ -153,8 +154,13 @@ impl Writer {
 /// Returns the index of the step with which a scenario awaits its last recovery. Without that, the
 /// next repetition or the final reads could be too early for a correct system.
 pub(super) fn recovery_in(steps: &[Step]) -> Option<usize> {
-    let is_recovery = |step: &Step| matches!(step, Step::Wait { until: Condition::Serves(nodes), .. } if nodes.is_all());
-    steps.iter().rposition(is_recovery)
+    steps.iter().rposition(|step| match step {
+        Step::Wait {
+            until: Condition::Serves(nodes),
+            ..
+        } => nodes.is_all(),
+        _ => false,
+    })
 }
 
 /// If `steps` are repetitions of a shorter list, keeps only the last. Returns their number.

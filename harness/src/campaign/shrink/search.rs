@@ -8,11 +8,11 @@
 //! 3. A run of the best without one of its faults, which may prove that fault necessary.
 
 use super::candidate::{Candidate, PlannedFault};
-use super::clues::Clues;
-use super::guesses::{guesses, likeliest_theme, until_violation};
+use super::guesses::{guesses, likeliest_round, likeliest_theme, until_violation};
 use super::recurrence::{Original, Outcome};
 use super::reductions::{Proposal, reductions};
-use super::trial::{CONFIRMING_HITS, Trial, best_of};
+use super::standings::{Goal, START, Standings, are_significant};
+use super::trial::{CONFIRMING_HITS, Source, Trial};
 use crate::campaign::rate::Rate;
 use crate::config::span::Span;
 use crate::plan::{Pacing, Plan};
@@ -24,28 +24,17 @@ const CAP_FACTOR: u32 = 3;
 /// The factor by which a plan that tests the need for a fault is longer than the best. That often
 /// exposes a fault which only makes the finding more frequent.
 const NEED_TEST_FACTOR: u32 = 2;
-/// The index of the trial of the original plan, up to its violation.
-const START: usize = 0;
-
-/// What the user has asked for.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Goal {
-    /// The percentage of runs in which the finding must recur.
-    pub(crate) rate: u8,
-    /// The most runs that select a candidate, and the number that verify it.
-    pub(crate) times: u32,
-    pub(crate) budget: Option<Duration>,
-}
+/// The misses of a plan's reductions after which it must recur once more, in case it was lucky.
+const MISSES_PER_RETEST: u32 = 3;
 
 /// One run of a candidate.
 pub(crate) struct Attempt {
     /// The index of its trial.
     pub(crate) trial: usize,
     pub(crate) label: String,
-    /// The limit on the time of its steps. A verification has none, so that it runs exactly the
-    /// file that the user gets.
+    /// The limit on the time of its steps. Only a verification has none, so that it runs exactly
+    /// the file that the user gets.
     pub(crate) cap: Option<Span>,
-    is_verification: bool,
 }
 
 /// A candidate that could get the next attempt.
@@ -59,403 +48,333 @@ enum Choice {
 
 /// The state of the search.
 pub(crate) struct Search<'a> {
-    goal: Goal,
+    pub(crate) standings: Standings,
     targets: &'a Targets,
-    trials: Vec<Trial>,
-    /// The theme of the round that most likely caused the original violation.
-    original_theme: Option<String>,
+    /// The duration beyond which no plan gets more repetitions.
+    longest: Duration,
 }
 
 impl<'a> Search<'a> {
     /// Starts from `plan`, whose run had the `original` finding.
     pub(crate) fn new(plan: &Plan, original: &Original, goal: Goal, targets: &'a Targets) -> Self {
-        Search::with_clues(plan, &original.clues, goal, targets)
-    }
+        let clues = &original.clues;
 
-    pub(super) fn with_clues(plan: &Plan, clues: &Clues, goal: Goal, targets: &'a Targets) -> Self {
         // Only a complete run shows whether its plan exercises enough to pass without the bug.
         let mut whole = Candidate::of(plan.clone());
         whole.plan.phases.stop_on_violation = false;
+        let unchanged = Proposal::new("the whole plan", clues.scaled(1.0), |it| Some(it.clone()));
 
         let cut = until_violation(&whole, clues);
-        let shorter = cut.apply(&whole).filter(|it| it.can_be_run(None, targets));
-        let mut start = match shorter {
-            Some(shorter) => Trial::new(shorter, cut.label, cut.duration),
-            None => Trial::new(whole.clone(), "the whole plan".into(), clues.scaled(1.0)),
+        let mut start = match cut.apply(&whole).filter(|it| it.can_be_run(None, targets)) {
+            Some(shorter) => Trial::new(shorter, &cut, Source::Guess),
+            None => Trial::new(whole.clone(), &unchanged, Source::Guess),
         };
 
-        // What followed the violation cannot have caused it, so the original run is a hit.
+        // What followed the violation cannot have caused it, so the search starts here.
         let mut own_clues = clues.clone();
-        own_clues.main = start.estimate.saturating_sub(clues.overhead);
+        own_clues.main = start.duration().saturating_sub(clues.overhead);
         start.untried = reductions(&start.candidate, &own_clues);
-        let hit = Outcome::Hit(Box::default());
-        start.selection.count(&hit, start.estimate);
         start.clues = Some(own_clues);
 
-        let mut search = Search {
+        let standings = Standings {
             goal,
-            targets,
             trials: vec![start],
+            original: whole.clone(),
             original_theme: likeliest_theme(plan, clues).map(str::to_owned),
+            coverage: original.coverage,
         };
-        for guess in guesses(&whole.plan, clues) {
-            search.add(&guess, &whole, START);
+        let mut search = Search {
+            standings,
+            targets,
+            longest: clues.scaled(1.0).saturating_mul(CAP_FACTOR),
+        };
+
+        for guess in guesses(plan, clues) {
+            search.add(&guess, &whole, START, Source::Guess);
+        }
+        search.add(&unchanged, &whole, START, Source::WholePlan);
+        let later = original.later_clues.iter();
+        for guess in later.filter_map(|it| likeliest_round(plan, it)) {
+            search.add(&guess, &whole, START, Source::LaterIncident);
         }
         search
     }
-
-    // The next attempt.
 
     /// Starts an attempt that can end within `time_left`, if any is useful now. `jobs` attempts run
     /// at a time.
     pub(crate) fn next(&mut self, time_left: Option<Duration>, jobs: u16) -> Option<Attempt> {
         let time_left = time_left.unwrap_or(Duration::MAX);
-        let best = self.best();
+        let best = self.standings.best();
 
         let for_search = time_left.saturating_sub(self.reserve(best, jobs));
         if let Some(index) = self.most_promising(best, for_search) {
-            return Some(self.start(index, Some(self.cap(best))));
+            return Some(self.start(index, Some(self.cap(index, best))));
         }
 
-        let trial = &self.trials[best];
-        if self.lacks_verification(trial) && trial.duration() <= time_left {
+        if self.lacks_verification(best) && self.trial(best).duration() <= time_left {
             return Some(self.start(best, None));
         }
 
         let index = self.next_need_test(best, time_left)?;
-        Some(self.start(index, Some(self.cap(best))))
+        Some(self.start(index, Some(self.cap(index, best))))
+    }
+
+    /// Ends `attempt` with its outcome and duration, or without if it was canceled.
+    pub(crate) fn record(&mut self, attempt: &Attempt, result: Option<(Outcome, Duration)>) {
+        let (index, is_verification) = (attempt.trial, attempt.cap.is_none());
+        self.standings.trials[index]
+            .attempts(is_verification)
+            .active -= 1;
+        let Some((outcome, took)) = result else {
+            return;
+        };
+
+        self.standings.count(index, is_verification, &outcome, took);
+        if let Outcome::Hit(clues) | Outcome::Thin(clues) = outcome {
+            self.standings.trials[index].learn_from(*clues);
+        }
+
+        // A plan that shows the finding only sometimes, or exercises too little, may only need
+        // more repetitions.
+        let trial = self.trial(index);
+        let Rate { hits, runs } = trial.rate();
+        let is_rare = hits < runs && (hits > 0 || trial.source == Source::Longer);
+        if is_rare || self.standings.is_too_thin(trial) {
+            let (candidate, longer) = (trial.candidate.clone(), trial.twice_as_long());
+            if longer.duration <= self.longest {
+                self.add(&longer, &candidate, index, Source::Longer);
+            }
+        }
     }
 
     /// Returns true if an attempt is in progress whose result may still matter.
     pub(crate) fn is_waiting(&self) -> bool {
-        let best = self.best();
-        self.trials.iter().enumerate().any(|(index, trial)| {
+        let best = self.standings.best();
+        let mut trials = self.standings.trials.iter().enumerate();
+        trials.any(|(index, trial)| {
             let is_active = trial.selection.active + trial.verification.active > 0;
-            is_active && (index == best || trial.tests_need_of == Some(best) || self.may_win(index))
+            let tests_best = matches!(trial.source, Source::NeedTest(tested, _) if tested == best);
+            is_active && (index == best || tests_best || self.standings.may_win(index))
         })
     }
 
+    fn trial(&self, index: usize) -> &Trial {
+        self.standings.trial(index)
+    }
+
     fn start(&mut self, index: usize, cap: Option<Span>) -> Attempt {
-        let trial = &mut self.trials[index];
-        let is_verification = cap.is_none();
-        let label = if is_verification {
-            trial.verification.active += 1;
-            "the best plan".to_owned()
-        } else {
-            trial.selection.active += 1;
-            trial.label.clone()
-        };
+        let trial = &mut self.standings.trials[index];
+        trial.attempts(cap.is_none()).active += 1;
         Attempt {
             trial: index,
-            label,
+            label: cap.map_or("the best plan", |_| &trial.label).to_owned(),
             cap,
-            is_verification,
         }
     }
 
-    fn cap(&self, best: usize) -> Span {
-        let cap = self.trials[best].duration().saturating_mul(CAP_FACTOR);
+    // The division of the time.
+
+    /// Returns the cap for the trial `index`. Until some plan works, a longer one may be needed.
+    fn cap(&self, index: usize, best: usize) -> Span {
+        let mut needed = self.trial(best).duration();
+        if !self.standings.is_eligible(best) {
+            needed = needed.max(self.trial(index).duration());
+        }
+        let cap = needed.saturating_mul(CAP_FACTOR);
         Span::from_secs(cap.as_secs().saturating_add(1))
     }
 
     /// Returns the time to keep for verifying the trial `best`, and another if that one fails.
     fn reserve(&self, best: usize, jobs: u16) -> Duration {
-        let trial = &self.trials[best];
-        let most = self.goal.budget.map_or(Duration::MAX, |budget| budget / 3);
-        if trial.duration() > most {
-            // This plan cannot be verified, so the time is better spent on finding a shorter one.
+        let Goal { times, budget, .. } = self.standings.goal;
+        let duration = self.trial(best).duration();
+        let most = budget.map_or(Duration::MAX, |budget| budget / 3);
+        if duration > most || !self.standings.is_eligible(best) {
+            // A verification would hardly succeed, so the time is better spent on the search.
             return Duration::ZERO;
         }
-        let turns = self.goal.times.div_ceil(jobs.max(1).into());
-        let plans = if self.lacks_verification(trial) { 2 } else { 1 };
-        trial.duration().saturating_mul(plans * turns).min(most)
+
+        let turns = times.div_ceil(jobs.max(1).into());
+        let plans = if self.lacks_verification(best) { 2 } else { 1 };
+        duration.saturating_mul(plans * turns).min(most)
     }
 
-    fn lacks_verification(&self, trial: &Trial) -> bool {
-        trial.rate().hits > 0
-            && trial.verification.started() < self.goal.times
-            && !self.has_missed_rate(trial.verification.rate)
+    fn lacks_verification(&self, index: usize) -> bool {
+        let (goal, attempts) = (self.standings.goal, self.trial(index).verification);
+        attempts.started() < goal.times && !goal.is_missed_by(attempts.rate)
     }
+
+    // The candidates that may become the best.
 
     /// Returns the index of the trial that deserves the next attempt, which must fit into `time`.
     fn most_promising(&mut self, best: usize, time: Duration) -> Option<usize> {
-        let cap = self.cap(best);
+        let reduction = Source::Reduction(best);
         let mut choices = Vec::new();
-        for (index, trial) in self.trials.iter().enumerate() {
+        for (index, trial) in self.standings.trials.iter().enumerate() {
             if trial.duration() <= time && self.needs_attempt(index, best) {
-                let promise = self.promise(&trial.label, trial.duration());
+                let promise = self.promise(&trial.label, &trial.source, trial.duration());
                 choices.extend(promise.zip(Some(Choice::Trial(index))));
             }
         }
-        for (index, proposal) in self.trials[best].untried.iter().enumerate() {
+        for (index, proposal) in self.trial(best).untried.iter().enumerate() {
             if proposal.duration <= time {
-                let promise = self.promise(&proposal.label, proposal.duration);
+                let promise = self.promise(&proposal.label, &reduction, proposal.duration);
                 choices.extend(promise.zip(Some(Choice::Untried(index))));
             }
         }
         choices.sort_by(|(one, _), (other, _)| other.total_cmp(one));
 
-        let mut untried = Vec::from_iter(self.trials[best].untried.drain(..).map(Some));
-        let candidate = self.trials[best].candidate.clone();
+        let base = self.trial(best).candidate.clone();
+        let mut untried = Vec::from_iter(self.standings.trials[best].untried.drain(..).map(Some));
         let chosen = choices.into_iter().find_map(|(_, choice)| {
             let index = match choice {
                 Choice::Trial(index) => index,
-                Choice::Untried(index) => self.add(&untried[index].take()?, &candidate, best)?,
+                Choice::Untried(index) => {
+                    self.add(&untried[index].take()?, &base, best, reduction.clone())?
+                }
             };
-            // A scenario is invalid if its fixed waits exceed the cap.
-            let fits = || (self.trials[index].candidate).can_be_run(Some(cap), self.targets);
-            (self.needs_attempt(index, best) && fits()).then_some(index)
+            (self.needs_attempt(index, best) && self.fits_cap(index, best)).then_some(index)
         });
-        self.trials[best].untried = untried.into_iter().flatten().collect();
+        self.standings.trials[best].untried = untried.into_iter().flatten().collect();
         chosen
+    }
+
+    /// Returns false if the trial `index` is a scenario whose fixed waits exceed its cap.
+    fn fits_cap(&self, index: usize, best: usize) -> bool {
+        let cap = Some(self.cap(index, best));
+        self.trial(index).candidate.can_be_run(cap, self.targets)
     }
 
     /// Returns the hits per second that the change `label` promises after its results on any plan,
     /// or `None` if it has missed too often. An untried change starts with half a hit, so misses
     /// give all changes the same time.
-    fn promise(&self, label: &str, duration: Duration) -> Option<f64> {
+    fn promise(&self, label: &str, source: &Source, duration: Duration) -> Option<f64> {
         let mut rate = Rate::default();
         let mut started = 0;
-        for trial in self.trials.iter().filter(|trial| trial.label == label) {
+        for trial in self.standings.trials.iter().filter(|it| it.label == label) {
             rate = rate + trial.selection.rate;
             started += trial.selection.started();
         }
-        if rate.hits == 0 && self.has_missed_rate(rate) {
+        if rate.hits == 0 && self.standings.goal.is_missed_by(rate) {
             return None;
         }
         let chance = (f64::from(rate.hits) + 0.5) / f64::from(started + 1);
-        Some(chance / duration.as_secs_f64())
+        Some(chance * self.trust_in(source) / duration.as_secs_f64())
+    }
+
+    /// Returns the factor for the promise of the candidates of `source`. If a plan's reductions
+    /// keep missing, that plan was probably lucky, and other candidates deserve the time.
+    fn trust_in(&self, source: &Source) -> f64 {
+        match source {
+            Source::Longer => 2.0,
+            Source::Guess | Source::WholePlan | Source::NeedTest(..) => 1.0,
+            Source::LaterIncident => 0.5,
+            Source::Reduction(parent) => {
+                let Rate { hits, runs } = self.rate_of_reductions(*parent);
+                (f64::from(2 * hits + 1) / f64::from(runs + 1)).min(1.0)
+            }
+        }
+    }
+
+    fn rate_of_reductions(&self, parent: usize) -> Rate {
+        let trials = self.standings.trials.iter();
+        let reductions = trials.filter(|it| it.source == Source::Reduction(parent));
+        reductions.fold(Rate::default(), |sum, trial| sum + trial.rate())
     }
 
     /// Returns true if another attempt would help to decide whether the trial `index` is the best.
     fn needs_attempt(&self, index: usize, best: usize) -> bool {
-        let trial = &self.trials[index];
+        let (goal, trial) = (self.standings.goal, self.trial(index));
         let attempts = trial.selection;
-        let is_open = attempts.rate.hits + attempts.active < CONFIRMING_HITS
-            && attempts.started() < self.goal.times
+        let Rate { hits, runs } = self.rate_of_reductions(index);
+        let hits_wanted = CONFIRMING_HITS + (runs - hits) / MISSES_PER_RETEST;
+        let is_open = attempts.rate.hits + attempts.active < hits_wanted
+            && attempts.started() < goal.times
             && trial.verification.started() == 0
-            && !trial.was_thin()
-            && !self.has_missed_rate(attempts.rate);
-        is_open && (index == best || self.may_win(index))
-    }
+            && !self.standings.is_too_thin(trial)
+            && !goal.is_missed_by(attempts.rate);
 
-    /// Returns true if the trial `index` would be the best, were it and its rivals confirmed.
-    fn may_win(&self, index: usize) -> bool {
-        let others = self.trials.iter().enumerate();
-        let rivals = others.filter(|(other, it)| *other != index && self.is_eligible(it));
-        let mut scores = Vec::from_iter(rivals.map(|(other, it)| (other, it.hoped_score())));
-        scores.push((index, self.trials[index].hoped_score()));
-        best_of(&scores) == Some(index)
-    }
+        // Some candidates are only substitutes for others that have failed.
+        let start = self.trial(START);
+        let is_wanted = match trial.source {
+            Source::LaterIncident => best == START,
+            Source::WholePlan => start.was_thin() || goal.is_missed_by(start.rate()),
+            _ => true,
+        };
 
-    /// Returns the index of a trial that lacks one fault of `best`, and needs another attempt.
-    fn next_need_test(&mut self, best: usize, time: Duration) -> Option<usize> {
-        // Do not start tests that have too few runs to prove anything.
-        let times = self.goal.times;
-        let rate = self.trials[best].rate();
-        let pending = self.trials[best].verification.active;
-        let hoped = rate
-            + Rate {
-                hits: pending,
-                runs: pending,
-            };
-        if !are_significant(times, hoped) || self.trials[best].duration() > time {
-            return None;
-        }
-
-        for fault in self.trials[best].candidate.faults() {
-            if self.has_recurred_without(&fault) {
-                continue;
-            }
-            let Some(index) = self
-                .need_test(best, &fault)
-                .or_else(|| self.add_need_test(best, fault))
-            else {
-                continue;
-            };
-            let test = &self.trials[index];
-            let attempts = test.selection;
-            let may_prove = attempts.absent == attempts.rate.runs && attempts.started() < times;
-            if may_prove && test.duration() <= time {
-                return Some(index);
-            }
-        }
-        None
-    }
-
-    fn add_need_test(&mut self, best: usize, fault: PlannedFault) -> Option<usize> {
-        let trial = &self.trials[best];
-        let clues = trial.clues.as_ref()?;
-        let longer = (trial.candidate).with_repeats(trial.candidate.repeats * NEED_TEST_FACTOR);
-
-        let mut proposal = Proposal::without(&trial.candidate, fault, clues);
-        proposal.label += ", for longer";
-        proposal.duration = clues.scaled(NEED_TEST_FACTOR.into());
-        let candidate = proposal.apply(&longer)?;
-        if !candidate.can_be_run(Some(self.cap(best)), self.targets) {
-            return None;
-        }
-
-        let index = self.push(candidate, &proposal, best);
-        self.trials[index].tests_need_of = Some(best);
-        Some(index)
+        // The estimate of a duration may be wrong, so each smaller version of the best gets a run.
+        let is_untried = trial.source == Source::Reduction(best)
+            && attempts.started() == 0
+            && trial.size < self.trial(best).size;
+        is_open && (index == best || is_untried || (is_wanted && self.standings.may_win(index)))
     }
 
     /// Adds a trial of `base` with the change `proposal`, unless that is invalid or has a trial.
-    fn add(&mut self, proposal: &Proposal, base: &Candidate, parent: usize) -> Option<usize> {
+    /// `base` is the candidate of the trial `parent`, or the whole plan.
+    fn add(
+        &mut self,
+        proposal: &Proposal,
+        base: &Candidate,
+        parent: usize,
+        source: Source,
+    ) -> Option<usize> {
         let candidate = proposal.apply(base)?;
-        let is_new = self.trials.iter().all(|it| it.candidate != candidate);
-        (is_new && candidate.can_be_run(None, self.targets))
-            .then(|| self.push(candidate, proposal, parent))
-    }
-
-    fn push(&mut self, candidate: Candidate, proposal: &Proposal, parent: usize) -> usize {
-        let mut trial = Trial::new(candidate, proposal.label.clone(), proposal.duration);
-        trial.removed.clone_from(&proposal.removed);
-        if trial.candidate.plan.faults.pacing() == Pacing::Steps {
-            trial.themes.clone_from(&self.trials[parent].themes);
-        }
-        self.trials.push(trial);
-        self.trials.len() - 1
-    }
-
-    // The results.
-
-    /// Ends `attempt` with its outcome and duration, or without if it was canceled.
-    pub(crate) fn record(&mut self, attempt: &Attempt, result: Option<(Outcome, Duration)>) {
-        let trial = &mut self.trials[attempt.trial];
-        let attempts = if attempt.is_verification {
-            &mut trial.verification
-        } else {
-            &mut trial.selection
-        };
-        attempts.active -= 1;
-        let Some((outcome, took)) = result else {
-            return;
-        };
-        attempts.count(&outcome, took);
-
-        if let Outcome::Hit(clues) = outcome {
-            trial.learn_from(*clues);
-        }
-
-        // A plan that shows the finding only sometimes, or exercises too little, may only need
-        // more repetitions.
-        let Rate { hits, runs } = trial.rate();
-        if trial.was_thin() || (1..runs).contains(&hits) {
-            let (candidate, longer) = (trial.candidate.clone(), trial.twice_as_long());
-            self.add(&longer, &candidate, attempt.trial);
-        }
-    }
-
-    pub(crate) fn trial(&self, index: usize) -> &Trial {
-        &self.trials[index]
-    }
-
-    /// Returns the index of the best trial so far, however few its attempts.
-    pub(crate) fn best(&self) -> usize {
-        let with_hits = || self.best_among(|trial| trial.rate().hits > 0);
-        let eligible = self.best_among(|trial| self.is_eligible(trial));
-        eligible.or_else(with_hits).unwrap_or(START)
-    }
-
-    /// Returns the index of the best trial that has enough hits to be handed over, if any has.
-    pub(crate) fn result(&self) -> Option<usize> {
-        let Goal { rate, times, .. } = self.goal;
-        let has_enough_hits = |trial: &Trial| {
-            self.keeps_rate(trial) && self.own_rate(trial).reaches(rate, times) == Some(true)
-        };
-        let never_thin = self.best_among(|trial| has_enough_hits(trial) && !trial.was_thin());
-        never_thin.or_else(|| self.best_among(has_enough_hits))
-    }
-
-    fn best_among(&self, is_allowed: impl Fn(&Trial) -> bool) -> Option<usize> {
-        let eligible = self
+        let is_new = self
+            .standings
             .trials
             .iter()
-            .enumerate()
-            .filter(|(_, it)| is_allowed(it));
-        best_of(&Vec::from_iter(
-            eligible.map(|(index, it)| (index, it.score())),
-        ))
-    }
-
-    fn is_eligible(&self, trial: &Trial) -> bool {
-        self.keeps_rate(trial) && !trial.was_thin()
-    }
-
-    /// Returns true if `trial` has the required rate so far, and has not failed its verification.
-    fn keeps_rate(&self, trial: &Trial) -> bool {
-        let Rate { hits, runs } = trial.rate();
-        hits > 0
-            && hits * 100 >= runs * u32::from(self.goal.rate)
-            && !self.has_missed_rate(trial.verification.rate)
-    }
-
-    fn has_missed_rate(&self, rate: Rate) -> bool {
-        rate.reaches(self.goal.rate, self.goal.times) == Some(false)
-    }
-
-    /// Returns the hits among the attempts of `trial`, without the original run.
-    fn own_rate(&self, trial: &Trial) -> Rate {
-        let original = u32::from(std::ptr::eq(trial, &raw const self.trials[START]));
-        let Rate { hits, runs } = trial.rate();
-        Rate {
-            hits: hits - original,
-            runs: runs - original,
+            .all(|it| it.candidate != candidate);
+        let is_needed = is_new || matches!(source, Source::NeedTest(..));
+        if !is_needed || !candidate.can_be_run(None, self.targets) {
+            return None;
         }
-    }
 
-    /// Returns the rate to report for the trial `index`, and whether it is from a full set of fresh
-    /// runs. Otherwise it includes those that selected the plan, and may be too high.
-    pub(crate) fn reported_rate(&self, index: usize) -> (Rate, bool) {
-        let trial = &self.trials[index];
-        if trial.verification.rate.runs >= self.goal.times {
-            (trial.verification.rate, true)
-        } else {
-            (self.own_rate(trial), false)
+        let mut trial = Trial::new(candidate, proposal, source);
+        if trial.candidate.plan.faults.pacing() == Pacing::Steps {
+            trial.themes.clone_from(&self.trial(parent).themes);
         }
+        self.standings.trials.push(trial);
+        Some(self.standings.trials.len() - 1)
     }
 
-    /// Returns true if the trial `index` is smaller than the original up to its violation.
-    pub(crate) fn is_reduced(&self, index: usize) -> bool {
-        self.trials[index].size < self.trials[START].size
+    // The tests of which faults the best plan needs.
+
+    /// Returns the index of a trial that lacks one fault of `best`, and needs another attempt.
+    fn next_need_test(&mut self, best: usize, time: Duration) -> Option<usize> {
+        // Do not start tests that cannot prove anything, even if the verification succeeds.
+        let times = self.standings.goal.times;
+        let trial = self.trial(best);
+        let runs = trial.verification.active;
+        if !are_significant(times, trial.rate() + Rate { hits: runs, runs })
+            || trial.duration() > time
+        {
+            return None;
+        }
+
+        trial.candidate.faults().into_iter().find_map(|fault| {
+            if self.standings.has_recurred_without(&fault) {
+                return None;
+            }
+            let existing = self.standings.need_test(best, &fault);
+            let index = existing.or_else(|| self.add_need_test(best, fault))?;
+
+            let attempts = self.trial(index).selection;
+            let may_prove = attempts.absent == attempts.rate.runs && attempts.started() < times;
+            let fits = self.trial(index).duration() <= time && self.fits_cap(index, best);
+            (may_prove && fits).then_some(index)
+        })
     }
 
-    /// Returns the theme of the original violation, if the trial `index` has none of its rounds.
-    pub(crate) fn lost_theme(&self, index: usize) -> Option<&str> {
-        let themes = &self.trials[index].themes;
-        (self.original_theme.as_deref()).filter(|theme| !themes.contains(*theme))
-    }
+    fn add_need_test(&mut self, best: usize, fault: PlannedFault) -> Option<usize> {
+        let Trial {
+            candidate, clues, ..
+        } = self.trial(best);
+        let clues = clues.as_ref()?;
+        let longer = candidate.with_repeats(candidate.repeats * NEED_TEST_FACTOR);
 
-    /// Returns the faults of the trial `index`, each with whether it has proved necessary.
-    pub(crate) fn faults(&self, index: usize) -> Vec<(PlannedFault, bool)> {
-        let trial = &self.trials[index];
-        let is_necessary = |fault: &PlannedFault| {
-            let test = self.need_test(index, fault);
-            let absent = test.map_or(0, |test| self.trials[test].selection.absent);
-            absent >= self.goal.times
-                && are_significant(absent, trial.rate())
-                && !self.has_recurred_without(fault)
-        };
-        let faults = trial.candidate.faults().into_iter();
-        faults.map(|it| (it.clone(), is_necessary(&it))).collect()
+        let mut proposal = Proposal::without(candidate, fault.clone(), clues);
+        proposal.label += ", for longer";
+        proposal.duration = clues.scaled(NEED_TEST_FACTOR.into());
+        self.add(&proposal, &longer, best, Source::NeedTest(best, fault))
     }
-
-    fn need_test(&self, index: usize, fault: &PlannedFault) -> Option<usize> {
-        let mut trials = self.trials.iter();
-        trials.position(|it| it.tests_need_of == Some(index) && it.removed.as_ref() == Some(fault))
-    }
-
-    fn has_recurred_without(&self, fault: &PlannedFault) -> bool {
-        let mut trials = self.trials.iter();
-        trials.any(|it| it.removed.as_ref() == Some(fault) && it.selection.with_finding > 0)
-    }
-}
-
-/// Returns true if this many `absences` in a test of a fault's need differ significantly from the
-/// `rate` with the fault.
-fn are_significant(absences: u32, rate: Rate) -> bool {
-    let needed = rate.absences_needed(1);
-    needed.is_some_and(|needed| absences * NEED_TEST_FACTOR >= needed)
 }

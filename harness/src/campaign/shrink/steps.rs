@@ -58,7 +58,12 @@ pub(super) fn without(
         index += 1;
         is_removed(index - 1, step)
     };
-    let idle = || Some(Variants::of(plan).without_faults(idle_time));
+    let idle = || {
+        let mut idle = Variants::of(plan).without_faults(idle_time);
+        // The closing steps may be the cause, so they are removed only by themselves.
+        idle.phases.closing = plan.phases.closing;
+        Some(idle)
+    };
 
     let mut plan = plan.clone();
     if let Faults::Scenario(scenario) = &mut plan.faults {

@@ -1,8 +1,11 @@
 //! Shrinks plans whose runs are replaced by a function of their text.
 
 use super::clues::{Clues, PlayedRound};
+use super::recurrence::Coverage;
 use super::*;
 use crate::config::span::Span;
+use crate::finding::anomaly_kind::AnomalyKind;
+use crate::finding::signature::Signature;
 use crate::plan::Plan;
 use crate::target::Targets;
 use ordeal_checker::history::Time;
@@ -42,6 +45,7 @@ fn clues(rounds: usize, seen: usize, suspects: &[usize]) -> Clues {
         round: 0,
         start: Time(episode as u64 * 1_000_000_000),
         end: Time((episode as u64 + 1) * 1_000_000_000),
+        setup: Duration::ZERO,
     };
     Clues {
         main: Duration::from_secs(rounds as u64),
@@ -53,6 +57,18 @@ fn clues(rounds: usize, seen: usize, suspects: &[usize]) -> Clues {
         suspect_faults: vec![1],
         ..Clues::default()
     }
+}
+
+/// Starts a search from a run of `plan` whose incidents have these `clues`.
+fn search_of<'a>(plan: &Plan, clues: &[Clues], goal: Goal, targets: &'a Targets) -> Search<'a> {
+    let original = Original {
+        symptom: Signature::of_kind(AnomalyKind::LostWrite),
+        incident: None,
+        coverage: Coverage::Enough,
+        clues: clues[0].clone(),
+        later_clues: clues[1..].to_vec(),
+    };
+    Search::new(plan, &original, goal, targets)
 }
 
 /// Returns an outcome that says nothing about where the finding came from.
@@ -68,7 +84,7 @@ fn hit(candidate: &Candidate) -> Outcome {
 
 fn main_phase(candidate: &Candidate) -> Duration {
     let plan = &candidate.plan;
-    let steps = plan.faults.all_steps().count() as u32;
+    let steps = u32::try_from(plan.faults.all_steps().count()).unwrap();
     let once = match steps {
         0 => plan.phases.time.0,
         _ => Duration::from_millis(200) * steps,
@@ -98,7 +114,7 @@ fn finish(
 ) -> Duration {
     let mut spent = Duration::ZERO;
     while let Some(attempt) = search.next(budget.map(|it| it.saturating_sub(spent)), 1) {
-        let result = run(&search.trial(attempt.trial).candidate);
+        let result = run(&search.standings.trial(attempt.trial).candidate);
         spent += result.1;
         search.record(&attempt, Some(result));
     }
@@ -108,9 +124,9 @@ fn finish(
 
 /// Returns the faults of the result, each with whether it is called necessary.
 fn verdicts(search: &Search<'_>) -> Vec<(String, bool)> {
-    let index = search.result().unwrap();
-    let plan = &search.trial(index).candidate.plan;
-    let faults = search.faults(index).into_iter();
+    let index = search.standings.result().unwrap();
+    let plan = &search.standings.trial(index).candidate.plan;
+    let faults = search.standings.faults(index).into_iter();
     Vec::from_iter(faults.map(|(fault, is_necessary)| (fault.describe(plan), is_necessary)))
 }
 
@@ -127,29 +143,39 @@ fn long_run() -> Plan {
 #[test]
 fn earlier_round_becomes_a_scenario_with_its_necessary_fault() {
     let targets = Targets::default();
-    let mut search = Search::with_clues(&long_run(), &clues(30, 20, &[20, 12]), GOAL, &targets);
+    let mut search = search_of(&long_run(), &[clues(30, 20, &[20, 12])], GOAL, &targets);
     assert_eq!(
-        search.trial(search.best()).candidate.plan.faults.rounds(),
+        search
+            .standings
+            .trial(search.standings.best())
+            .candidate
+            .plan
+            .faults
+            .rounds(),
         21
     );
-    assert_eq!(search.result(), None, "the original run is no reproduction");
+    assert_eq!(
+        search.standings.result(),
+        None,
+        "the original run is no reproduction"
+    );
 
     finish(&mut search, None, |it| {
         ran(it, text(it).contains("inject isolate"))
     });
-    let result = search.result().unwrap();
+    let result = search.standings.result().unwrap();
     assert_eq!(verdicts(&search), [("`inject isolate $old`".into(), true)]);
-    let file = text(&search.trial(result).candidate);
+    let file = text(&search.standings.trial(result).candidate);
     assert!(file.contains("[scenario]\nname = \"cause\""), "{file}");
-    assert!(search.is_reduced(result) && search.reported_rate(result).1);
-    assert_eq!(search.lost_theme(result), Some("effect"));
+    assert!(search.standings.is_reduced(result) && search.standings.reported_rate(result).1);
+    assert_eq!(search.standings.lost_theme(result), Some("effect"));
 }
 
 #[test]
 fn slower_plan_does_not_win_by_having_fewer_faults() {
     let targets = Targets::default();
     let plan = episodes(&[("a", DEPOSE)]);
-    let mut search = Search::with_clues(&plan, &clues(1, 0, &[0]), GOAL, &targets);
+    let mut search = search_of(&plan, &[clues(1, 0, &[0])], GOAL, &targets);
     finish(&mut search, None, |it| match text(it) {
         file if !file.contains("inject isolate") => ran(it, false),
         file if !file.contains("inject pause") => (hit(it), Duration::from_secs(180)),
@@ -166,10 +192,13 @@ fn slower_plan_does_not_win_by_having_fewer_faults() {
 fn attempt_that_was_cut_short_proves_nothing() {
     let targets = Targets::default();
     let plan = episodes(&[("a", "inject kill n1; heal all")]);
-    let mut search = Search::with_clues(&plan, &clues(1, 0, &[0]), GOAL, &targets);
-    finish(&mut search, None, |it| match text(it).contains("inject") {
-        true => ran(it, true),
-        false => (Outcome::Undecided, OVERHEAD),
+    let mut search = search_of(&plan, &[clues(1, 0, &[0])], GOAL, &targets);
+    finish(&mut search, None, |it| {
+        if text(it).contains("inject") {
+            ran(it, true)
+        } else {
+            (Outcome::Undecided, OVERHEAD)
+        }
     });
     assert_eq!(verdicts(&search), [("`inject kill n1`".into(), false)]);
 }
@@ -178,7 +207,7 @@ fn attempt_that_was_cut_short_proves_nothing() {
 fn plan_that_sometimes_tests_too_little_is_not_chosen() {
     let targets = Targets::default();
     let plan = episodes(&[("a", "inject kill n1; heal all; wait ok 7")]);
-    let mut search = Search::with_clues(&plan, &clues(1, 0, &[0]), GOAL, &targets);
+    let mut search = search_of(&plan, &[clues(1, 0, &[0])], GOAL, &targets);
 
     // Without its waits for operations, every third run is thin.
     let mut runs = 0;
@@ -186,11 +215,18 @@ fn plan_that_sometimes_tests_too_little_is_not_chosen() {
         runs += u32::from(!text(it).contains("wait ok"));
         match text(it) {
             file if !file.contains("inject kill") => ran(it, false),
-            file if !file.contains("wait ok") && runs % 3 == 0 => (Outcome::Thin, OVERHEAD),
+            file if !file.contains("wait ok") && runs % 3 == 0 => {
+                (Outcome::Thin(Box::default()), OVERHEAD)
+            }
             _ => ran(it, true),
         }
     });
-    let file = text(&search.trial(search.result().unwrap()).candidate);
+    let file = text(
+        &search
+            .standings
+            .trial(search.standings.result().unwrap())
+            .candidate,
+    );
     assert!(runs > 0 && file.contains("wait ok"), "{file}");
 }
 
@@ -198,7 +234,7 @@ fn plan_that_sometimes_tests_too_little_is_not_chosen() {
 fn lucky_plan_loses_its_place_and_a_rare_one_is_repeated() {
     let targets = Targets::default();
     let plan = episodes(&[("a", DEPOSE)]);
-    let mut search = Search::with_clues(&plan, &clues(1, 0, &[0]), GOAL, &targets);
+    let mut search = search_of(&plan, &[clues(1, 0, &[0])], GOAL, &targets);
 
     // Every fifth repetition with the partition hits. So does the first run without it.
     let (mut repetitions, mut has_luck) = (0, true);
@@ -210,9 +246,49 @@ fn lucky_plan_loses_its_place_and_a_rare_one_is_repeated() {
         repetitions += it.repeats;
         ran(it, repetitions / 5 > before)
     });
-    let result = &search.trial(search.result().unwrap()).candidate;
+    let result = &search
+        .standings
+        .trial(search.standings.result().unwrap())
+        .candidate;
     assert!(result.repeats >= 3, "{result}");
     assert_eq!(verdicts(&search), [("`inject isolate $old`".into(), false)]);
+}
+
+#[test]
+fn rare_bug_usually_ends_with_a_reliable_plan() {
+    use rand::{RngExt as _, SeedableRng as _, rngs::ChaCha8Rng};
+    let targets = Targets::default();
+    let budget = Some(Duration::from_secs(600));
+    let plan = episodes(&[(
+        "a",
+        &[DEPOSE, "wait 1s", "wait ok 4", "wait ok 5"].join("; "),
+    )]);
+
+    // One repetition in five has the finding, if it has the partition and both waits after it.
+    let chance = |candidate: &Candidate| {
+        let file = text(candidate);
+        let is_possible = ["isolate", "leader is not", "wait 1s"]
+            .iter()
+            .all(|it| file.contains(it));
+        f64::from(u8::from(is_possible)) * (1.0 - 0.8_f64.powf(candidate.repeats.into()))
+    };
+    let chances = (0..10).map(|seed| {
+        let mut rng = ChaCha8Rng::seed_from_u64(seed);
+        let mut search = search_of(
+            &plan,
+            &[clues(7, 0, &[0])],
+            Goal { budget, ..GOAL },
+            &targets,
+        );
+        finish(&mut search, budget, |it| {
+            ran(it, rng.random_bool(chance(it)))
+        });
+        let result = search.standings.result();
+        result.map_or(0.0, |it| chance(&search.standings.trial(it).candidate))
+    });
+    let chances = Vec::from_iter(chances);
+    let reliable = chances.iter().filter(|chance| **chance > 0.5).count();
+    assert!(reliable >= 8, "{chances:.2?}");
 }
 
 #[test]
@@ -220,31 +296,93 @@ fn short_budget_still_verifies_and_attempts_are_capped() {
     let targets = Targets::default();
     let budget = Some(Duration::from_secs(150));
     let goal = Goal { budget, ..GOAL };
-    let mut search = Search::with_clues(&long_run(), &clues(30, 20, &[12]), goal, &targets);
+    let mut search = search_of(&long_run(), &[clues(30, 20, &[12])], goal, &targets);
 
     let first = search.next(budget, 1).unwrap();
     assert_eq!(first.label, "round 1 of cause");
-    let candidate = search.trial(first.trial).candidate.clone();
-    search.record(&first, Some((hit(&candidate), Duration::from_secs(5))));
+    let candidate = search.standings.trial(first.trial).candidate.clone();
+    search.record(&first, Some(ran(&candidate, true)));
     let second = search.next(budget, 1).unwrap();
-    assert_eq!(second.cap, Some(Span::from_secs(16)));
-    search.record(&second, None);
+    search.record(&second, Some(ran(&candidate, true)));
+    let third = search.next(budget, 1).unwrap();
+    let took = OVERHEAD + main_phase(&candidate);
+    assert_eq!(third.cap, Some(Span::from_secs(3 * took.as_secs() + 1)));
+    search.record(&third, None);
 
     let spent = finish(&mut search, budget, |it| {
         ran(it, text(it).contains("inject isolate"))
     });
     assert!(Some(spent) <= budget, "{spent:?}");
-    assert!(search.reported_rate(search.result().unwrap()).1);
+    assert!(
+        search
+            .standings
+            .reported_rate(search.standings.result().unwrap())
+            .1
+    );
 }
 
 #[test]
-fn finding_that_never_recurs_is_not_reduced() {
+fn finding_that_never_recurs_has_no_result() {
     let targets = Targets::default();
     let plan = episodes(&[("a", DEPOSE)]);
-    let mut search = Search::with_clues(&plan, &clues(1, 0, &[0]), GOAL, &targets);
+    let mut search = search_of(&plan, &[clues(1, 0, &[0])], GOAL, &targets);
     finish(&mut search, None, |it| ran(it, false));
-    assert_eq!(search.result(), None);
-    assert!(!search.is_reduced(search.best()));
+    assert_eq!(search.standings.result(), None);
+}
+
+#[test]
+fn later_incident_is_used_only_if_the_first_does_not_recur() {
+    let targets = Targets::default();
+    let clues = [clues(30, 12, &[12]), clues(30, 20, &[20])];
+    for (does_first_recur, lost_theme) in [(true, None), (false, Some("cause"))] {
+        let mut search = search_of(&long_run(), &clues, GOAL, &targets);
+        finish(&mut search, None, |it| {
+            let has = |fault| text(it).contains(fault);
+            ran(
+                it,
+                has("kill n3") || (does_first_recur && has("inject isolate")),
+            )
+        });
+        assert_eq!(
+            search
+                .standings
+                .lost_theme(search.standings.result().unwrap()),
+            lost_theme
+        );
+    }
+}
+
+#[test]
+fn fault_is_not_blamed_for_the_closing_steps() {
+    let targets = Targets::default();
+    let mut plan = episodes(&[("a", "inject pause n3; heal all")]);
+    plan.phases.closing.final_restart = true;
+    let clues = Clues {
+        seen_after: None,
+        ..clues(1, 0, &[0])
+    };
+    let mut search = search_of(&plan, &[clues], GOAL, &targets);
+    finish(&mut search, None, |it| {
+        let (outcome, _) = ran(it, it.plan.phases.closing.final_restart);
+        (outcome, OVERHEAD)
+    });
+    assert_eq!(verdicts(&search), []);
+}
+
+#[test]
+fn thin_plan_is_accepted_only_if_the_original_is_thin_too() {
+    let targets = Targets::default();
+    for (coverage, has_result) in [(Coverage::Unknown, true), (Coverage::Enough, false)] {
+        let mut search = search_of(&long_run(), &[clues(30, 12, &[12])], GOAL, &targets);
+        search.standings.coverage = coverage;
+        finish(&mut search, None, |it| {
+            match ran(it, text(it).contains("isolate")) {
+                (Outcome::Hit(clues), took) => (Outcome::Thin(clues), took),
+                other => other,
+            }
+        });
+        assert_eq!(search.standings.result().is_some(), has_result);
+    }
 }
 
 #[test]
@@ -259,7 +397,7 @@ fn schedule_keeps_both_faults_that_it_needs() {
         ..Clues::default()
     };
     let targets = Targets::default();
-    let mut search = Search::with_clues(&schedule(&Vec::from_iter(timed)), &clues, GOAL, &targets);
+    let mut search = search_of(&schedule(&Vec::from_iter(timed)), &[clues], GOAL, &targets);
 
     finish(&mut search, None, |it| {
         let has = |fault| text(it).contains(fault);
@@ -267,7 +405,11 @@ fn schedule_keeps_both_faults_that_it_needs() {
     });
     let expected = ["`kill n1`", "`isolate leader`"].map(|it| (it.to_owned(), true));
     assert_eq!(verdicts(&search), expected);
-    let plan = &search.trial(search.result().unwrap()).candidate.plan;
+    let plan = &search
+        .standings
+        .trial(search.standings.result().unwrap())
+        .candidate
+        .plan;
     assert!(
         plan.phases.time <= Span::from_secs(8),
         "{}",

@@ -20,20 +20,20 @@ const SIMILAR_FACTOR: f64 = 1.5;
 /// a short run take that much longer.
 const NOISE: Duration = Duration::from_secs(2);
 
+/// The text between the label of a change and the number of repetitions that it was given later.
+const LONGER_MARK: &str = ", played ";
+
 /// A candidate, and the results of its attempts.
 pub(crate) struct Trial {
     pub(crate) candidate: Candidate,
     /// The change that has led to it.
     pub(super) label: String,
-    /// The fault that this change has removed, if that was its purpose.
-    pub(super) removed: Option<PlannedFault>,
-    /// The index of the trial whose need for that fault it tests, if that is its purpose.
-    pub(super) tests_need_of: Option<usize>,
+    pub(super) source: Source,
     /// The themes from whose rounds its steps come.
     pub(super) themes: BTreeSet<String>,
     pub(super) size: Size,
     /// The duration of an attempt, until one has ended.
-    pub(super) estimate: Duration,
+    estimate: Duration,
     /// The attempts that selected it, which may have been lucky.
     pub(super) selection: Attempts,
     /// The fresh attempts that verify it.
@@ -44,13 +44,30 @@ pub(crate) struct Trial {
     pub(super) untried: Vec<Proposal>,
 }
 
+/// The reason why a candidate is tried.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) enum Source {
+    /// The original violation suggests it.
+    Guess,
+    /// It has more repetitions than a plan that has shown the finding, but not reliably.
+    Longer,
+    /// A later incident of the original run suggests it, which may be another bug.
+    LaterIncident,
+    /// It is the original plan, in case its part up to the violation does not suffice.
+    WholePlan,
+    /// It is a smaller version of the trial with this index.
+    Reduction(usize),
+    /// It tests whether the trial with this index needs this fault.
+    NeedTest(usize, PlannedFault),
+}
+
 /// The results of some attempts.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Attempts {
     /// The hits among all that have ended.
     pub(super) rate: Rate,
-    /// The number that had the finding, even if they are no hits.
-    pub(super) with_finding: u32,
+    /// The number that had the finding, but could not have passed without it.
+    thin: u32,
     /// The number that were complete, and lacked it.
     pub(super) absent: u32,
     /// The number that have not ended.
@@ -59,9 +76,9 @@ pub(super) struct Attempts {
 }
 
 impl Attempts {
-    pub(super) fn count(&mut self, outcome: &Outcome, took: Duration) {
-        self.rate.count(matches!(outcome, Outcome::Hit(_)));
-        self.with_finding += u32::from(matches!(outcome, Outcome::Hit(_) | Outcome::Thin));
+    pub(super) fn count(&mut self, outcome: &Outcome, is_hit: bool, took: Duration) {
+        self.rate.count(is_hit);
+        self.thin += u32::from(matches!(outcome, Outcome::Thin(_)));
         self.absent += u32::from(matches!(outcome, Outcome::Absent));
         self.took = self.took.saturating_add(took);
     }
@@ -72,16 +89,15 @@ impl Attempts {
 }
 
 impl Trial {
-    pub(super) fn new(candidate: Candidate, label: String, estimate: Duration) -> Self {
+    pub(super) fn new(candidate: Candidate, proposal: &Proposal, source: Source) -> Self {
         let episodes = candidate.plan.faults.episodes().iter();
         Trial {
             themes: episodes.map(|episode| episode.theme.clone()).collect(),
             size: candidate.size(),
             candidate,
-            label,
-            removed: None,
-            tests_need_of: None,
-            estimate,
+            label: proposal.label.clone(),
+            source,
+            estimate: proposal.duration,
             selection: Attempts::default(),
             verification: Attempts::default(),
             clues: None,
@@ -95,8 +111,28 @@ impl Trial {
     }
 
     /// Returns true if an attempt had the finding, but could not have passed without it.
-    pub(super) fn was_thin(&self) -> bool {
-        self.selection.with_finding + self.verification.with_finding > self.rate().hits
+    pub(crate) fn was_thin(&self) -> bool {
+        self.selection.thin + self.verification.thin > 0
+    }
+
+    /// Makes hits of those attempts, which have counted as misses so far.
+    pub(super) fn count_thin_runs_as_hits(&mut self) {
+        for attempts in [&mut self.selection, &mut self.verification] {
+            attempts.rate.hits += attempts.thin;
+        }
+    }
+
+    pub(super) fn attempts(&mut self, of_verification: bool) -> &mut Attempts {
+        if of_verification {
+            &mut self.verification
+        } else {
+            &mut self.selection
+        }
+    }
+
+    /// Returns true if its latest hit had other facts than the original, though no stable ones.
+    pub(crate) fn has_other_facts(&self) -> bool {
+        self.clues.as_ref().is_some_and(|it| it.has_other_facts)
     }
 
     /// Returns the mean duration of an attempt.
@@ -123,9 +159,11 @@ impl Trial {
     /// Proposes twice its repetitions.
     pub(super) fn twice_as_long(&self) -> Proposal {
         let main = self.clues.as_ref().map_or(self.duration(), |it| it.main);
-        let label = format!("{}, for twice as long", self.label);
+        let change = self.label.split(LONGER_MARK).next().unwrap_or_default();
+        let repeats = self.candidate.repeats.saturating_mul(2);
+        let label = format!("{change}{LONGER_MARK}{repeats} times");
         let unchanged = Proposal::new(label, self.duration() + main, |plan| Some(plan.clone()));
-        unchanged.with_repeats(self.candidate.repeats.saturating_mul(2))
+        unchanged.with_repeats(repeats)
     }
 
     /// Returns the sentence with which the report of its latest hit states the finding.
@@ -163,16 +201,22 @@ pub(super) struct Score {
     expected_seconds: f64,
 }
 
-/// Returns the key of the best of `scores`. Of those whose expected time is similar to the
-/// shortest, that is the smallest, and then the most reliable, and then the first.
-pub(super) fn best_of<K: Copy>(scores: &[(K, Score)]) -> Option<K> {
+/// Returns those of `scores` whose expected time is similar to the shortest.
+pub(super) fn among_fastest(scores: &[(usize, Score)]) -> Vec<(usize, Score)> {
     let times = scores.iter().map(|(_, score)| score.expected_seconds);
-    let limit = times.reduce(f64::min)? * SIMILAR_FACTOR;
-
+    let limit = times.fold(f64::INFINITY, f64::min) * SIMILAR_FACTOR;
     let similar = scores.iter().filter(|(_, it)| it.expected_seconds <= limit);
-    let best = similar.min_by(|(_, one), (_, other)| {
-        let by_size = one.size.cmp(&other.size);
-        by_size.then(other.chance.total_cmp(&one.chance))
-    });
-    best.map(|(key, _)| *key)
+    similar.copied().collect()
+}
+
+/// Returns the index that the best of `scores` has. Among the fastest, that is the smallest, and
+/// then the most reliable, and then the first.
+pub(super) fn best_of(scores: &[(usize, Score)]) -> Option<usize> {
+    let best = among_fastest(scores)
+        .into_iter()
+        .min_by(|(_, one), (_, other)| {
+            let by_size = one.size.cmp(&other.size);
+            by_size.then(other.chance.total_cmp(&one.chance))
+        });
+    best.map(|(index, _)| index)
 }

@@ -46,11 +46,11 @@ pub(crate) fn shrink(args: &ShrinkArgs, targets: &Targets) -> Result<Exit, Failu
     let search = Search::new(plan, &original, goal, targets);
     let driver = Driver::new(search, &original, &replays, &summary, parallelism);
     let searched = pool.listening(|| driver.run()).map_err(no_signals)?;
-    let (search, mut examples) = driver.finish();
+    let (standings, mut examples) = driver.finish();
 
-    let result = search.result();
-    let shown = result.unwrap_or_else(|| search.best());
-    let searched = searched.and(summary.save(&search, shown));
+    let result = standings.result();
+    let shown = result.unwrap_or_else(|| standings.closest());
+    let searched = searched.and(summary.save(&standings, shown));
     // The smaller plan has the original's commands, so the user need not approve them again.
     if approval::is_approved(plan) {
         approval::approve_stored(&replays.directory);
@@ -60,20 +60,21 @@ pub(crate) fn shrink(args: &ShrinkArgs, targets: &Targets) -> Result<Exit, Failu
     let example = example.map(|directory| directory.join("runs/latest"));
 
     let conclusion = result.map(|index| {
-        let plan = search.trial(index).candidate.plan.clone();
-        Conclusion::of(plan, search.faults(index))
+        let plan = standings.trial(index).candidate.plan.clone();
+        Conclusion::of(plan, standings.faults(index))
     });
     if let Some(conclusion) = &conclusion {
         if let Some(run) = &example {
             conclusion.add_to_report(run, &subject.sought);
         }
         // A plan from another episode may show another bug, and so does not explain the original.
-        if search.lost_theme(shown).is_none() || conclusion.needs_no_fault() {
+        if standings.lost_theme(shown).is_none() || conclusion.needs_no_fault() {
             conclusion.add_to_report(subject.run.directory.path(), &subject.sought);
         }
     }
 
-    let printed = print(&summary.describe(&search, shown, conclusion.as_ref(), example.as_deref()));
+    let printed =
+        print(&summary.describe(&standings, shown, conclusion.as_ref(), example.as_deref()));
     let exit = match (searched, result) {
         (Err(failure), _) => failure.report(),
         (Ok(()), None) => Exit::Undecided,

@@ -60,7 +60,7 @@ pub(crate) fn propose(
             workload: stable_workloads(&alike),
             operation: traits.operation,
             answered_by: traits.answered_by,
-            cut_off: traits.cut_off.filter(|is_cut_off| !is_cut_off),
+            cut_off: traits.cut_off,
             ..template.clone()
         };
         let signatures = alike.iter().map(|finding| finding.signature.clone());

@@ -1,7 +1,7 @@
 //! Runs the attempts of a [`Search`] side by side, and shows their progress.
 
 use super::summary::{Summary, rounded};
-use crate::campaign::shrink::{Attempt, Original, Outcome, Search};
+use crate::campaign::shrink::{Attempt, Original, Outcome, Search, Standings};
 use crate::campaign::{JobResult, Parallelism, Replays};
 use crate::failure::Failure;
 use crate::output::console::print_error_line;
@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::PathBuf;
 
-/// The directory of the latest hit of each trial, by the trial's index.
+/// The directory of the latest run with the finding of each trial, by the trial's index.
 pub(super) type Examples = BTreeMap<usize, PathBuf>;
 
 /// A search in progress.
@@ -74,9 +74,9 @@ impl<'a> Driver<'a> {
         })
     }
 
-    pub(super) fn finish(self) -> (Search<'a>, Examples) {
+    pub(super) fn finish(self) -> (Standings, Examples) {
         let state = self.state.into_inner();
-        (state.search, state.examples)
+        (state.search.standings, state.examples)
     }
 
     /// Runs the next attempt, and records its result.
@@ -99,7 +99,7 @@ impl<'a> Driver<'a> {
         if let Some((outcome, took)) = &result {
             let (label, took) = (&attempt.label, rounded(*took));
             print_error_line(format_args!("  {label}: {}, in {took}", describe(outcome)));
-            if let Outcome::Hit(_) = outcome {
+            if let Outcome::Hit(_) | Outcome::Thin(_) = outcome {
                 obsolete = obsolete.and_then(|own| state.examples.insert(attempt.trial, own));
             }
         }
@@ -128,7 +128,7 @@ impl<'a> Driver<'a> {
         while !state.is_over && !pool.is_over() {
             let jobs = state.parallelism.jobs;
             if let Some(attempt) = state.search.next(pool.time_left(), jobs) {
-                let candidate = &state.search.trial(attempt.trial).candidate;
+                let candidate = &state.search.standings.trial(attempt.trial).candidate;
                 let text = candidate.to_toml(attempt.cap);
                 let text = text.expect("the search has validated the candidate");
                 return Some((attempt, candidate.plan.clone(), text));
@@ -145,19 +145,19 @@ impl<'a> Driver<'a> {
 
     /// Writes and announces the best plan, if it has changed.
     fn save_best(&self, state: &mut State<'_>) -> Result<(), Failure> {
-        let best = state.search.best();
+        let best = state.search.standings.best();
         if state.saved.replace(best) == Some(best) {
             return Ok(());
         }
 
-        let trial = state.search.trial(best);
+        let trial = state.search.standings.trial(best);
         let (size, duration) = (&trial.candidate, rounded(trial.duration()));
         let mut line = format!("best so far: {size}; a run takes {duration}");
         if let Some(left) = self.replays.pool.time_left() {
             line += &format!("; {} left", rounded(left));
         }
         print_error_line(line);
-        self.summary.save(&state.search, best)
+        self.summary.save(&state.search.standings, best)
     }
 }
 
@@ -168,7 +168,7 @@ fn is_external(plan: &Plan) -> bool {
 fn describe(outcome: &Outcome) -> &'static str {
     match outcome {
         Outcome::Hit(_) => "recurred",
-        Outcome::Thin => "recurred, but tested too little or was cut short",
+        Outcome::Thin(_) => "recurred, but tested too little or was cut short",
         Outcome::Different => "recurred with other facts, so it may be another bug",
         Outcome::Absent => "did not recur",
         Outcome::Undecided => "undecided",

@@ -2,7 +2,7 @@
 
 use super::super::subject::Subject;
 use super::conclusion::Conclusion;
-use crate::campaign::shrink::{Candidate, Search};
+use crate::campaign::shrink::{Candidate, Standings};
 use crate::config::span::Span;
 use crate::failure::Failure;
 use crate::output::printable;
@@ -25,8 +25,8 @@ pub(super) struct Summary<'a> {
 
 impl Summary<'_> {
     /// Writes the plan of the trial `index`, and copies the programs that it needs next to it.
-    pub(super) fn save(&self, search: &Search<'_>, index: usize) -> Result<(), Failure> {
-        let mut candidate = search.trial(index).candidate.clone();
+    pub(super) fn save(&self, standings: &Standings, index: usize) -> Result<(), Failure> {
+        let mut candidate = standings.trial(index).candidate.clone();
         let mut write = || -> io::Result<()> {
             if let Some(system) = &mut candidate.plan.cluster.system {
                 system.copy_programs(self.path.parent().expect("the path has a parent"))?;
@@ -35,7 +35,7 @@ impl Summary<'_> {
             let text = text.expect("the search has validated the candidate");
             confined::replace(
                 &self.path,
-                self.comment(search.trial(index).statement()) + &text,
+                self.comment(standings.trial(index).statement()) + &text,
             )
         };
         write().map_err(Failure::writing(&self.path))
@@ -58,32 +58,28 @@ impl Summary<'_> {
     /// `conclusion` if the trial has reached the required rate.
     pub(super) fn describe(
         &self,
-        search: &Search<'_>,
+        standings: &Standings,
         index: usize,
         conclusion: Option<&Conclusion>,
         example: Option<&Path>,
     ) -> String {
-        let trial = search.trial(index);
+        let trial = standings.trial(index);
         let original = self.subject.plan();
         let sought = &self.subject.sought;
 
-        let mut text = if search.is_reduced(index) {
-            self.comment(trial.statement()) + &listing(&trial.candidate)
+        let mut text = if conclusion.is_none() {
+            format!("NOT REDUCED: no plan has shown {sought} often enough\n")
+        } else if !standings.is_reduced(index) {
+            format!("NOT REDUCED: no smaller plan has shown {sought} as quickly\n")
         } else {
-            format!("NOT REDUCED: no smaller plan showed {sought}; only what followed it is gone\n")
+            self.comment(trial.statement()) + &listing(&trial.candidate)
         };
         let _ = writeln!(text, "\nfrom  {}", Candidate::of(original.clone()));
         let duration = rounded(trial.duration());
         let _ = writeln!(text, "to    {}; a run takes {duration}", trial.candidate);
 
-        text += &self.describe_rate(search, index, conclusion.is_some());
-        if let Some(theme) = search.lost_theme(index) {
-            let _ = writeln!(
-                text,
-                "the original came from the episode {theme}, and this plan does not, so it may \
-                 show another bug"
-            );
-        }
+        text += &self.describe_rate(standings, index, conclusion.is_some());
+        text += &doubts(standings, index);
 
         text += "\n";
         text += &conclusion.map(ToString::to_string).unwrap_or_default();
@@ -99,9 +95,9 @@ impl Summary<'_> {
         text + &format!("run     ordeal run {}{flag}\n", quoted_path(&self.path))
     }
 
-    fn describe_rate(&self, search: &Search<'_>, index: usize, is_reached: bool) -> String {
+    fn describe_rate(&self, standings: &Standings, index: usize, is_reached: bool) -> String {
         let sought = &self.subject.sought;
-        let (rate, is_verified) = search.reported_rate(index);
+        let (rate, is_verified) = standings.reported_rate(index);
         if rate.runs == 0 {
             return "no run of this plan has ended; raise --budget\n".to_owned();
         }
@@ -113,6 +109,26 @@ impl Summary<'_> {
         };
         format!("{sought} recurred in {rate}\n{caveat}")
     }
+}
+
+/// Returns a line for each reason to distrust the trial `index`.
+fn doubts(standings: &Standings, index: usize) -> String {
+    let trial = standings.trial(index);
+    let mut text = String::new();
+    if let Some(theme) = standings.lost_theme(index) {
+        let _ = writeln!(
+            text,
+            "it may be another bug: the original came from the episode {theme}, and this does not"
+        );
+    }
+    if trial.has_other_facts() {
+        text +=
+            "it may be another bug: a cut-off node answered in the original, and none does here\n";
+    }
+    if trial.was_thin() {
+        text += "the plan tests too little, so it may be undecided once the bug is fixed\n";
+    }
+    text
 }
 
 /// Returns the steps of `candidate`.
