@@ -212,7 +212,11 @@ impl<'a> Search<'a> {
         let mut choices = Vec::new();
         for (index, trial) in self.standings.trials.iter().enumerate() {
             if trial.duration() <= time && self.needs_attempt(index, best) {
-                let promise = self.promise(&trial.label, &trial.source, trial.duration());
+                // A first hit is confirmed before anything else, because the search builds on it.
+                let promise = match trial.rate() {
+                    Rate { hits: 1, runs: 1 } => Some(f64::INFINITY),
+                    _ => self.promise(&trial.label, &trial.source, trial.duration()),
+                };
                 choices.extend(promise.zip(Some(Choice::Trial(index))));
             }
         }
