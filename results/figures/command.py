@@ -114,7 +114,7 @@ class Invocation:
         jobs = (job for it in self.selected for job in it.jobs(self.results([])))
         only = self.options.only
         if only != "*" and not any(fnmatchcase(job.name, only) for job in jobs):
-            raise UsageError(f"no job matches --only {only}; their names are like default/etcd/101")
+            raise UsageError(f"no job matches --only {only}; their names are like default/etcd/201")
         with closing(journal.Journal(self.journal)) as opened:
 
             def ready() -> list[Job]:

@@ -10,11 +10,12 @@ from ..job import Cost, Job, Violations
 from ..markdown import BENCHMARK, TRACK_RECORD, enumeration, fraction, headline, section, table
 from ..outcome import UNDECIDED, VALID
 from ..results import Block, Measurement, Results
-from .seeds import SEEDS, installed, runs
+from .seeds import installed, runs
 
 LABELS = "The causes are model-labelled."
-# The false alarms on third-party systems are counted on seeds that development has not used.
-FIRST_FRESH_SEED, FRESH_SEEDS = 101, 5
+# False alarms are counted on seeds that development has not used.
+FIRST_FRESH_SEED = 201
+THIRD_PARTY_SEEDS, BUNDLED_SEEDS = 5, 20
 
 
 @dataclass(frozen=True)
@@ -27,7 +28,7 @@ class System:
     # The estimated cost of a default run.
     cost: Cost
 
-    def jobs(self, seeds: int = SEEDS, first_seed: int = 1) -> list[Job]:
+    def jobs(self, seeds: int, first_seed: int = 1) -> list[Job]:
         return runs(
             f"default/{self.name}",
             f"run {self.flags}",
@@ -38,7 +39,7 @@ class System:
             violations=Violations.ATTRIBUTED,
         )
 
-    def fresh_jobs(self, seeds: int = FRESH_SEEDS) -> list[Job]:
+    def fresh_jobs(self, seeds: int = THIRD_PARTY_SEEDS) -> list[Job]:
         return self.jobs(seeds, FIRST_FRESH_SEED)
 
 
@@ -89,7 +90,7 @@ def other_seeds(
 
 
 def built_in(causes: Mapping[str, Cause]) -> Measurement:
-    series = {BUNDLED.title: BUNDLED.jobs()}
+    series = {BUNDLED.title: BUNDLED.fresh_jobs(BUNDLED_SEEDS)}
     series |= {system.title: system.fresh_jobs() for system in THIRD_PARTY}
     jobs = [job for it in series.values() for job in it]
 
@@ -110,7 +111,7 @@ def built_in(causes: Mapping[str, Cause]) -> Measurement:
 
 
 def false_alarms(causes: Mapping[str, Cause]) -> Measurement:
-    bundled = BUNDLED.jobs(50)
+    bundled = BUNDLED.fresh_jobs(BUNDLED_SEEDS)
     others = [job for system in THIRD_PARTY for job in system.fresh_jobs()]
     jobs = [*bundled, *others]
 

@@ -13,7 +13,7 @@ from ..results import Block, Measurement, Results
 from ..saboteur import ABORT, ANY_FAULT, HANG, LOSS, Sabotage, Victim
 from .defaults import THIRD_PARTY
 
-RUNS = 100
+RUNS = 30
 KINDS = {ABORT: "one node aborts", HANG: "one node hangs", LOSS: "all data is lost"}
 
 REPORTED, EXCUSED, SILENT = "reported", "valid, with an excuse", "valid, without one"
@@ -62,9 +62,6 @@ SETTINGS = (
     Setting("valkey", VALKEY, ANY_FAULT, 22),
     Setting("etcd", ETCD, "membership", 3),
 )
-# A run of etcd costs more than two of the others, so later seeds leave it out.
-SEEDS_WITH_ETCD = len(KINDS) * len(SETTINGS)
-CHEAP_SETTINGS = tuple(it for it in SETTINGS if it.victim != ETCD)
 
 
 @dataclass(frozen=True)
@@ -73,8 +70,7 @@ class Trial:
 
     @property
     def setting(self) -> Setting:
-        settings = SETTINGS if self.seed <= SEEDS_WITH_ETCD else CHEAP_SETTINGS
-        return settings[(self.seed - 1) % len(settings)]
+        return SETTINGS[(self.seed - 1) % len(SETTINGS)]
 
     @property
     def kind(self) -> str:

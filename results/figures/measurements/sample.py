@@ -35,7 +35,7 @@ CONTROLS = {"etcd": 2, "consul": 1, "mongodb": 1, "postgres": 1, "valkey": 1}
 
 def controls() -> list[Job]:
     systems = {system.name: system for system in THIRD_PARTY}
-    jobs = BUNDLED.jobs(BUNDLED_CONTROLS)
+    jobs = BUNDLED.fresh_jobs(BUNDLED_CONTROLS)
     jobs += [job for name, seeds in CONTROLS.items() for job in systems[name].fresh_jobs(seeds)]
     return [replace(job, violations=Violations.KEPT) for job in jobs]
 

@@ -247,10 +247,10 @@ class Command(Repository):
     def test_sample_compares_each_case_with_the_newest_commit_that_has_it(self) -> None:
         found, missed = sample.DEFECTS[:2]
         old = source.resolve(self.root, "HEAD")
-        self.call("defaults --only default/raft/[12]", 0, 0)
+        self.call("defaults --only default/raft/20[12]", 0, 0)
         self.commit()
         new = source.resolve(self.root, "HEAD")
-        self.call("defaults --commit HEAD --only default/raft/2", 2)
+        self.call("defaults --commit HEAD --only default/raft/202", 2)
         self.call(f"defects --only defect/{missed}/*", 0, 0, 0)
         # A search that has only begun is no baseline.
         self.call(f"defects --only defect/{found}/1", 0)
@@ -260,24 +260,24 @@ class Command(Repository):
         self.call("libraries --commit HEAD --only library/*/1", 0)
 
         self.assertEqual(self.call(f"--sample --only defect/{missed}/*", 0, 0, 0)[0], 2)
-        self.assertEqual(self.call("--sample --only default/raft/2", 2)[0], 2)
+        self.assertEqual(self.call("--sample --only default/raft/202", 2)[0], 2)
         self.assertIn(f"| `{missed}` | missed at {new} | missed |", self.output)
-        self.assertIn(f"| `default/raft/2` | undecided at {new} | undecided |", self.output)
+        self.assertIn(f"| `default/raft/202` | undecided at {new} | undecided |", self.output)
 
         self.assertEqual(self.call(f"--sample --only defect/{found}/*", 0, 0, 2)[0], 1)
-        self.assertEqual(self.call("--sample --only default/raft/1", 3)[0], 1)
+        self.assertEqual(self.call("--sample --only default/raft/201", 3)[0], 1)
         self.assertIn(f"| `{found}` | found in run 1 at {old} | missed |", self.output)
-        self.assertIn(f"worse than the baseline: {found}, default/raft/1\n", self.output)
+        self.assertIn(f"worse than the baseline: {found}, default/raft/201\n", self.output)
 
     def test_sample_does_not_count_a_case_without_a_baseline_as_worse(self) -> None:
         (found, missed), before = sample.DEFECTS[:2], self.read("README.md")
         self.call(f"--sample --only defect/{found}/*", 0, 1)
         self.call(f"--sample --only defect/{missed}/*", 0, 0, 0)
 
-        self.assertEqual(self.call("--sample --only default/raft/1", 3)[0], 2)
+        self.assertEqual(self.call("--sample --only default/raft/201", 3)[0], 2)
         self.assertIn(f"| `{found}` | none | found in run 2 |", self.output)
         self.assertIn(f"| `{missed}` | none | missed |", self.output)
-        self.assertRegex(self.output, f"has no baseline: .*{missed}, .*default/raft/1, ")
+        self.assertRegex(self.output, f"has no baseline: .*{missed}, .*default/raft/201, ")
         self.assertEqual((self.entries(), self.read("README.md")), ([], before))
 
     def test_commits_outside_the_history_are_the_last_choice_for_a_baseline(self) -> None:
@@ -304,9 +304,9 @@ class Command(Repository):
 
     def test_concurrent_jobs_are_each_recorded_once(self) -> None:
         code, calls = self.call("defaults --only default/raft/* --jobs 4")
-        self.assertEqual((code, len(calls)), (2, 10))
+        self.assertEqual((code, len(calls)), (2, 20))
         names = [it.job.partition("@")[0] for it in self.entries()]
-        self.assertCountEqual(names, [f"default/raft/{seed}" for seed in range(1, 11)])
+        self.assertCountEqual(names, [f"default/raft/{seed}" for seed in range(201, 221)])
 
     def test_nothing_starts_without_time_faults_or_the_system(self) -> None:
         self.assertEqual(self.call("libraries --time 10m"), (2, []))

@@ -125,20 +125,20 @@ class Measurements(Repository):
         self.assert_says(FINDINGS, "0 of 5 seeds on S 1.2.3, and 5 undecided")
 
     def test_default_runs_are_shared_and_listed_by_cause(self) -> None:
-        exits = {"default/consul/101": 1, "default/consul/103": 3, "default/consul/104": 2}
+        exits = {"default/consul/201": 1, "default/consul/203": 3, "default/consul/204": 2}
 
         def outcome(job: Job) -> Outcome:
             return replace(VALID, exit=exits.get(job.name, 0))
 
         _, results = self.measure("defaults false-alarms", outcome, "consul-node-id")
-        self.assertEqual(len(results.finished), 115)
+        self.assertEqual(len(results.finished), 85)
         self.assert_says(
             BENCHMARK,
-            "| Consul 1.2.3 | 2 of 5 | 900 s | seeds 101 and 103: [a power loss leaves an empty "
-            "node id](../findings/2026-12-27-consul-node-id/README.md); seed 104: undecided |",
+            "| Consul 1.2.3 | 2 of 5 | 900 s | seeds 201 and 203: [a power loss leaves an empty "
+            "node id](../findings/2026-12-27-consul-node-id/README.md); seed 204: undecided |",
         )
         self.assert_says(README, "<!-- false-alarms -->0 of 65<")
-        self.assert_says(TRACK_RECORD, "| 50 | 0 | 0 | 0 | 0 |", "| 65 | 0 | 0 | 2 | 1 |")
+        self.assert_says(TRACK_RECORD, "| 20 | 0 | 0 | 0 | 0 |", "| 65 | 0 | 0 | 2 | 1 |")
         self.measure("false-alarms", outcome, "false-alarm")
         self.assert_says(README, "<!-- false-alarms -->2 of 65<")
 
@@ -153,7 +153,7 @@ class Measurements(Repository):
         self.measure("false-passes", lambda job: special.get(job.name.split("/")[-1], VIOLATED))
         self.assert_says(
             TRACK_RECORD,
-            "| all | 100 | 96 | 1 | 1 | 1 | 1 |",
+            "| all | 30 | 26 | 1 | 1 | 1 | 1 |",
             "| 2 | postgres | one node hangs | any | valid, without one | – |",
             "| 3 | valkey | all data is lost | any | valid, with an excuse | `disk_fault` |",
             "1 further runs ended before their sabotage.",
