@@ -19,12 +19,13 @@ const RUNS: usize = 5;
 /// A function that returns the events of one step, such as an election. Steps start at 1.
 type Shape = fn(u64) -> Vec<Value>;
 
-const SHAPES: [(&str, Shape); 6] = [
+const SHAPES: [(&str, Shape); 7] = [
     ("terms with only a leader", elections),
     ("terms with a commit", commits),
     ("terms after damage", excused_terms),
     ("groups", groups),
     ("groups, each followed by a wipe", wiped_groups),
+    ("members, each followed by a wipe", wiped_members),
     ("truncations without a sync", truncations),
 ];
 
@@ -88,6 +89,13 @@ fn groups(group: u64) -> Vec<Value> {
 
 fn wiped_groups(group: u64) -> Vec<Value> {
     [groups(group), vec![json!({"event": "wiped"})]].concat()
+}
+
+fn wiped_members(member: u64) -> Vec<Value> {
+    vec![
+        json!({"event": "start", "member": member, "group": "g"}),
+        json!({"event": "wiped", "group": "g"}),
+    ]
 }
 
 /// Each term replaces the last entry by two.

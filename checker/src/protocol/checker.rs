@@ -6,7 +6,7 @@ use super::event::{Event, Kind, Step};
 use super::gap::{Gap, GapCause};
 use super::group::{Group, SourceView};
 use super::invariant::Situation;
-use super::lines::{LineEvents, Lines, MalformedEvent, Problem};
+use super::lines::{LineEvents, Lines, MalformedEvent, Problem, follows_process};
 use super::need::Field;
 use super::notices::Notices;
 use super::report::Report;
@@ -26,6 +26,8 @@ struct Input {
     has_members: bool,
     /// Whether [`Checker::end`] has followed its last bytes.
     has_ended: bool,
+    /// Whether its writers have stopped, so that it is no excerpt.
+    is_whole: bool,
     notices: Notices,
     /// Its first `stopped`.
     stop: Option<Gap>,
@@ -42,6 +44,7 @@ pub struct Checker {
     members: usize,
     counts: BTreeMap<Kind, u64>,
     fields: BTreeSet<Field>,
+    ignored_fields: BTreeSet<(Kind, &'static str)>,
 }
 
 impl Checker {
@@ -57,6 +60,7 @@ impl Checker {
             error: None,
             has_members: false,
             has_ended: false,
+            is_whole: false,
             notices: Notices::default(),
             stop: None,
         });
@@ -90,6 +94,16 @@ impl Checker {
         Ok(())
     }
 
+    /// Ends `source` like [`Checker::end`], and declares that it has every event that its members
+    /// ever wrote. An acknowledgment of an entry that is in none of them is then a gap.
+    ///
+    /// # Errors
+    /// If a line of this source is malformed.
+    pub fn end_whole(&mut self, source: Source) -> Result<(), MalformedEvent> {
+        self.inputs[source.0].is_whole = true;
+        self.end(source)
+    }
+
     /// Returns the number of complete lines that `source` has had.
     pub fn lines(&self, source: Source) -> u64 {
         self.inputs[source.0].lines.count
@@ -118,9 +132,11 @@ impl Checker {
             needs.all(|kind| self.counts.contains_key(kind))
         };
         let visible = Situation::ALL.iter().filter(can_show);
+        let qualified = |(kind, field): &(Kind, &str)| format!("{}.{field}", kind.name());
         let mut report = Report {
             events: self.counts.clone(),
             fields: self.fields.clone(),
+            ignored_fields: self.ignored_fields.iter().map(qualified).collect(),
             situations: visible.map(|&situation| (situation, 0)).collect(),
             ..Report::default()
         };
@@ -128,13 +144,14 @@ impl Checker {
         let stops = self.inputs.iter().filter_map(|input| input.stop.clone());
         report.gaps.extend(stops);
 
-        let sources = Vec::from_iter(self.inputs.iter().map(|input| SourceView {
-            name: &input.lines.name,
-            has_ended: input.has_ended,
-            notices: &input.notices,
-        }));
         let mut violations = Vec::new();
         for (name, group) in &self.groups {
+            let sources = Vec::from_iter(self.inputs.iter().map(|input| SourceView {
+                name: &input.lines.name,
+                has_ended: input.has_ended,
+                is_whole: input.is_whole,
+                notices: input.notices.for_group(name.as_deref()),
+            }));
             violations.extend(group.report(name.as_deref(), &sources, &mut report));
         }
 
@@ -172,6 +189,8 @@ impl Checker {
         *self.counts.entry(event.kind).or_default() += 1;
         let fields = Field::ALL.iter().filter(|field| field.is_in(&event.step));
         self.fields.extend(fields);
+        let ignored = event.ignored_fields.iter();
+        (self.ignored_fields).extend(ignored.map(|field| (event.kind, *field)));
 
         if let Step::Stopped(reason) = &event.step {
             let input = &mut self.inputs[source];
@@ -184,13 +203,16 @@ impl Checker {
             });
         }
 
+        let is_same_process = !follows_process(&event);
         let Some(name) = event.member else {
-            self.notify(source, event.kind, &event.group);
+            let notices = &mut self.inputs[source].notices;
+            notices.add(event.kind, event.group, line);
             return Ok(());
         };
 
         let input = &self.inputs[source];
         let error = |problem| Err(input.lines.error(&[], problem));
+        let notices = input.notices.for_group(event.group.as_deref());
         let group = self.groups.entry(event.group).or_default();
         let member = match group.find(&name) {
             Some((member, own)) if own == source => member,
@@ -201,32 +223,23 @@ impl Checker {
             None => {
                 self.members += 1;
                 let member = group.add(name, source, line);
-                if input.notices.is_damaged() {
+                if notices.is_damaged() {
                     group.notify(member, Kind::Damaged, line);
                 }
                 member
             }
         };
 
-        group.catch_up(member, &input.notices);
+        if let Some(cut) = &input.lines.cut_by_kill
+            && is_same_process
+            && group.last_start(member).is_some_and(|at| at < cut.line)
+        {
+            return Err(cut.clone());
+        }
+
+        group.catch_up(member, notices);
         group.take(member, event.kind, event.step, line);
         self.inputs[source].has_members = true;
         Ok(())
-    }
-
-    /// Passes an event of `kind` to all members of `source`, or to those in the group `only`.
-    fn notify(&mut self, source: usize, kind: Kind, only: &Option<String>) {
-        let input = &mut self.inputs[source];
-        let line = input.lines.count;
-        if only.is_none() {
-            return input.notices.add(kind, line);
-        }
-
-        if let Some(group) = self.groups.get_mut(only) {
-            for member in group.members_in(source) {
-                group.catch_up(member, &input.notices);
-                group.notify(member, kind, line);
-            }
-        }
     }
 }

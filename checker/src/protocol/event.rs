@@ -11,9 +11,9 @@ pub(crate) const VERSION: u64 = 1;
 /// The highest index. It leaves room for arithmetic on indexes.
 pub(crate) const INDEX_MAX: Index = i64::MAX.cast_unsigned();
 
-/// Declares [`Kind`] from rows of variant, name and description.
+/// Declares [`Kind`] from rows of variant, name, fields and description.
 macro_rules! kinds {
-    ($($variant:ident $name:literal $description:literal)*) => {
+    ($($variant:ident $name:literal [$($field:ident)*] $description:literal)*) => {
         /// The kind of an event.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
         #[non_exhaustive]
@@ -29,29 +29,52 @@ macro_rules! kinds {
             pub const fn name(self) -> &'static str {
                 match self { $(Kind::$variant => $name,)* }
             }
+
+            /// Returns the fields that have a meaning in it, other than those of all kinds.
+            const fn fields(self) -> &'static [&'static str] {
+                match self { $(Kind::$variant => &[$(stringify!($field)),*],)* }
+            }
         }
     };
 }
 
 kinds! {
-    Start "start" "A process has started, and recovered its state."
-    Save "save" "A term and a vote are durable."
-    Log "log" "The log changes."
-    Synced "synced" "The log is durable up to an entry."
-    Vote "vote" "The member grants its vote."
-    Ack "ack" "The member acknowledges entries."
-    GotVote "got_vote" "The member has received a vote."
-    GotAck "got_ack" "The member has received an acknowledgment."
-    Leader "leader" "The member has become the leader."
-    Commit "commit" "The commit index has advanced."
-    Applied "applied" "The state machine has applied an entry, or loaded a snapshot."
-    Snapshot "snapshot" "A snapshot is durable."
-    Compact "compact" "The member discards the start of its log."
-    Members "members" "The member uses a configuration."
-    Wiped "wiped" "The tester has erased the member's storage."
-    Damaged "damaged" "The tester may have destroyed durable data."
-    Stopped "stopped" "The member reports no more events until its next start."
-    Hashed "hashed" "The state machine had a hash after an entry."
+    Start "start" [term vote leader snapshot from entries reconfigures]
+        "A process has started, and recovered its state."
+    Save "save" [term vote leader seq]
+        "A term and a vote are durable."
+    Log "log" [term snapshot from entries]
+        "The log changes."
+    Synced "synced" [index log_term]
+        "The log is durable up to an entry."
+    Vote "vote" [term to index log_term saved_term]
+        "The member grants its vote."
+    Ack "ack" [term index to saved_term]
+        "The member acknowledges entries."
+    GotVote "got_vote" [term peer]
+        "The member has received a vote."
+    GotAck "got_ack" [term peer index]
+        "The member has received an acknowledgment."
+    Leader "leader" [term]
+        "The member has become the leader."
+    Commit "commit" [index term]
+        "The commit index has advanced."
+    Applied "applied" [index log_term digest state restored]
+        "The state machine has applied an entry, or loaded a snapshot."
+    Snapshot "snapshot" [index log_term voters state]
+        "A snapshot is durable."
+    Compact "compact" [index]
+        "The member discards the start of its log."
+    Members "members" [voters]
+        "The member uses a configuration."
+    Wiped "wiped" []
+        "The tester has erased the member's storage."
+    Damaged "damaged" []
+        "The tester may have destroyed durable data."
+    Stopped "stopped" [reason]
+        "The member reports no more events until its next start."
+    Hashed "hashed" [index state]
+        "The state machine had a hash after an entry."
 }
 
 /// The reason why a line is not an event.
@@ -77,6 +100,8 @@ pub(crate) struct Event {
     /// The member. Only `wiped`, `damaged` and `stopped` may apply to all members of a file.
     pub(super) member: Option<String>,
     pub(super) step: Step,
+    /// The fields that it has, but that belong to other kinds.
+    pub(super) ignored_fields: Vec<&'static str>,
 }
 
 /// The content of an event; see `docs/reference/events.md`.
@@ -346,12 +371,14 @@ impl Event {
             return Err(ParseError::MissingField { kind, field });
         }
 
+        let ignored_fields = fields.ignored();
         let step = fields.into_step();
         Ok(Event {
             kind,
             group,
             member,
             step: step.map_err(|field| ParseError::MissingField { kind, field })?,
+            ignored_fields,
         })
     }
 }
@@ -413,6 +440,34 @@ impl Fields {
             }
             _ => None,
         }
+    }
+
+    /// Returns the fields that are present, but have no meaning in this kind.
+    fn ignored(&self) -> Vec<&'static str> {
+        let is_present = [
+            ("term", self.term.is_some()),
+            ("vote", self.vote.is_some()),
+            ("seq", self.seq.is_some()),
+            ("to", self.to.is_some()),
+            ("peer", self.peer.is_some()),
+            ("index", self.index.is_some()),
+            ("log_term", self.log_term.is_some()),
+            ("from", self.from.is_some()),
+            ("entries", matches!(self.entries, Entries::List(_))),
+            ("snapshot", self.snapshot.is_some()),
+            ("voters", self.voters.is_some()),
+            ("digest", self.digest.is_some()),
+            ("state", self.state.is_some()),
+            ("restored", self.restored.is_some()),
+            ("reconfigures", self.reconfigures.is_some()),
+            ("saved_term", self.saved_term.is_some()),
+            ("leader", self.leader.is_some()),
+            ("reason", self.reason.is_some()),
+        ];
+
+        let present = is_present.into_iter().filter(|(_, is_present)| *is_present);
+        let names = present.map(|(name, _)| name);
+        Vec::from_iter(names.filter(|name| !self.event.fields().contains(name)))
     }
 
     fn applied(&self) -> Result<Applied, &'static str> {

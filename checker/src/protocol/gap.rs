@@ -37,4 +37,7 @@ pub enum GapCause {
     UnreportedFlush { index: u64 },
     /// It stored 0 as its leader, which would supersede its vote, but no member has that name.
     LeaderZero,
+    /// It received an acknowledgment of `index` from a `peer` that has restarted, and whose events
+    /// end without that entry.
+    UnloggedAck { peer: String, index: u64 },
 }

@@ -10,7 +10,8 @@ use super::event::{Kind, Step};
 use super::gap::{Gap, GapCause};
 use super::invariant::Scope;
 use super::member::Member;
-use super::notices::Notices;
+use super::notices::GroupNotices;
+use super::past::Loss;
 use super::report::{Divergence, Fact, LogView, Place, Report, Violation};
 use super::shared::Shared;
 use super::value::Term;
@@ -26,7 +27,9 @@ pub(super) struct SourceView<'a> {
     pub(super) name: &'a str,
     /// Whether all its lines have been checked, and no more will come.
     pub(super) has_ended: bool,
-    pub(super) notices: &'a Notices,
+    /// Whether it is known to be no excerpt.
+    pub(super) is_whole: bool,
+    pub(super) notices: GroupNotices<'a>,
 }
 
 /// A member, and the number of the source in which it reports.
@@ -42,11 +45,17 @@ struct Reporter {
 }
 
 impl Reporter {
-    /// Returns true if an event of `kind` for its whole source is yet to be taken.
+    /// Returns true if a notice of `kind` is yet to be taken.
     fn awaits(&self, kind: Kind, sources: &[SourceView<'_>]) -> bool {
-        let mut pending = sources[self.source].notices.since(self.next_line);
-        pending.any(|(pending, _)| pending == kind)
+        let pending = sources[self.source].notices.since(self.next_line);
+        pending.iter().any(|(pending, _)| *pending == kind)
     }
+}
+
+/// The results that need the events of several members, in whatever order those came.
+struct Hindsight {
+    breaches: Breaches,
+    gap: Option<(GapCause, At)>,
 }
 
 #[derive(Debug, Default)]
@@ -85,15 +94,14 @@ impl Group {
         number
     }
 
-    /// Returns the numbers of the members that report in `source`.
-    pub(super) fn members_in(&self, source: usize) -> Vec<u32> {
-        let numbered = (0..).zip(&self.reporters);
-        let in_source = numbered.filter(|(_, reporter)| reporter.source == source);
-        in_source.map(|(number, _)| number).collect()
+    /// Returns the line of the last `start` of `member`.
+    pub(super) fn last_start(&self, member: u32) -> Option<u64> {
+        let line = self.reporters[member as usize].starts.last()?;
+        Some(line.get().into())
     }
 
     /// Passes to `member` those `notices` of its source that it has not taken yet.
-    pub(super) fn catch_up(&mut self, member: u32, notices: &Notices) {
+    pub(super) fn catch_up(&mut self, member: u32, notices: GroupNotices<'_>) {
         for (kind, line) in notices.since(self.reporters[member as usize].next_line) {
             self.notify(member, kind, line);
         }
@@ -156,12 +164,12 @@ impl Group {
             }
         }
 
-        report.gaps.extend(self.gaps(sources));
+        let hindsight = self.hindsight(sources);
+        report.gaps.extend(self.gaps(hindsight.gap, sources));
 
         let applies = |breach: &Breach| self.shared.conventions.confirms(breach);
         let void = self.void(sources);
-        let in_hindsight = self.breaches_in_hindsight(sources);
-        let selection = self.breaches.select(&in_hindsight, applies, &void);
+        let selection = self.breaches.select(&hindsight.breaches, applies, &void);
         for invariant in selection.excused {
             if void.is_everything && invariant.scope() == Scope::Group {
                 report.in_doubt.push(invariant);
@@ -205,11 +213,17 @@ impl Group {
         }
     }
 
-    fn gaps(&self, sources: &[SourceView<'_>]) -> Vec<Gap> {
+    fn gaps(&self, in_hindsight: Option<(GapCause, At)>, sources: &[SourceView<'_>]) -> Vec<Gap> {
         let skip = self.shared.agreement.doubtful_skip();
         let skip = skip.map(|(index, at)| (GapCause::UnreportedState { index }, at));
 
-        let all = self.shared.gaps.iter().cloned().chain(skip);
+        let all = self
+            .shared
+            .gaps
+            .iter()
+            .cloned()
+            .chain(skip)
+            .chain(in_hindsight);
         let confirmed = all.filter(|(cause, _)| self.shared.conventions.confirms_gap(cause));
         let gap = |(cause, at)| {
             let Place { source, line, .. } = self.place(at, sources);
@@ -222,20 +236,16 @@ impl Group {
         confirmed.map(gap).collect()
     }
 
-    /// Returns the breaches that need the events of several members, in whatever order those came:
-    /// skipped entries, and received responses that contradict the events of their senders.
-    fn breaches_in_hindsight(&self, sources: &[SourceView<'_>]) -> Breaches {
+    /// Finds skipped entries, and received responses that contradict the events of their senders.
+    fn hindsight(&self, sources: &[SourceView<'_>]) -> Hindsight {
         let sender = |name: &str, term: Term| {
             let reporter = &self.reporters[*self.numbers.get(name)? as usize];
-            let has_notices = sources[reporter.source]
-                .notices
-                .since(reporter.next_line)
-                .count()
-                > 0;
-            (reporter.member.is_accountable_for(term) && !has_notices).then_some(reporter)
+            let pending = sources[reporter.source].notices.since(reporter.next_line);
+            (reporter.member.is_accountable_for(term) && pending.is_empty()).then_some(reporter)
         };
 
         let mut found = Vec::from_iter(self.shared.agreement.skipped_entries());
+        let mut gap = None;
         for (receiver, name) in self.reporters.iter().zip(&self.shared.agreement.names) {
             for (term, responses) in receiver.member.tally.all() {
                 for (peer, acks) in &responses.acks {
@@ -243,8 +253,16 @@ impl Group {
                         continue;
                     };
                     found.extend(member.past.stale_request(term, acks));
-                    if sources[*source].has_ended && member.known_log().is_some() {
-                        found.extend(member.past.lost_entry(term, name, acks));
+                    if !sources[*source].has_ended || member.known_log().is_none() {
+                        continue;
+                    }
+                    match member.past.lost_entry(term, name, acks) {
+                        Some(Loss::Proven(breach)) => found.push(breach),
+                        Some(Loss::Unlogged) if sources[*source].is_whole => {
+                            let (peer, (index, at)) = (peer.clone(), acks.highest);
+                            gap.get_or_insert((GapCause::UnloggedAck { peer, index }, at));
+                        }
+                        Some(Loss::Unlogged) | None => {}
                     }
                 }
                 for (peer, at) in &responses.votes {
@@ -260,7 +278,7 @@ impl Group {
         for breach in found {
             breaches.add(breach, |_| Vec::new());
         }
-        breaches
+        Hindsight { breaches, gap }
     }
 
     /// Returns the breach if `voter`, whose vote in `term` a member has `received`, has voted for

@@ -90,6 +90,16 @@ pub(super) enum LineEvents {
     Two(Box<[Event; 2]>),
 }
 
+impl LineEvents {
+    fn first(&self) -> Option<&Event> {
+        match self {
+            LineEvents::None => None,
+            LineEvents::One(event) => Some(event),
+            LineEvents::Two(both) => Some(&both[0]),
+        }
+    }
+}
+
 /// The reading position in one source.
 #[derive(Debug)]
 pub(super) struct Lines {
@@ -100,6 +110,9 @@ pub(super) struct Lines {
     unfinished: Vec<u8>,
     /// A line that ended early. It is an error unless its process ended there.
     cut_off: Option<MalformedEvent>,
+    /// The last such line that the next event has explained by a kill. It is an error after all if
+    /// a member continues without starting again, because the process then did not end.
+    pub(super) cut_by_kill: Option<MalformedEvent>,
 }
 
 impl Lines {
@@ -109,6 +122,7 @@ impl Lines {
             count: 0,
             unfinished: Vec::new(),
             cut_off: None,
+            cut_by_kill: None,
         }
     }
 
@@ -164,18 +178,21 @@ impl Lines {
 
         let parsed = match Event::parse(line) {
             Ok(event) => Ok(LineEvents::One(event)),
-            Err(error) => parse_continued(line, error.into()),
+            Err(error) => parse_continued(line, error.into()).inspect(|events| {
+                if matches!(events, LineEvents::One(last) if last.kind != Kind::Stopped) {
+                    self.cut_by_kill = Some(self.error(line, Problem::Truncated));
+                }
+            }),
         };
 
         if let Some(cut_off) = self.cut_off.take() {
             // A process can be killed again while it writes its `start`.
-            let is_new_process = match &parsed {
-                Ok(LineEvents::One(event)) => follows_process(event),
-                Ok(LineEvents::Two(both)) => follows_process(&both[0]),
-                Ok(LineEvents::None) | Err(_) => may_be_start(line),
-            };
-            if !is_new_process {
+            let next = parsed.as_ref().ok().and_then(LineEvents::first);
+            if !next.map_or_else(|| may_be_start(line), follows_process) {
                 return Err(cut_off);
+            }
+            if next.is_some_and(|event| event.kind != Kind::Stopped) {
+                self.cut_by_kill = Some(cut_off);
             }
         }
 
@@ -212,7 +229,7 @@ fn parse_continued(line: &[u8], problem: Problem) -> Result<LineEvents, Problem>
 }
 
 /// Returns true if `event` is the first after the events of a process have ended.
-fn follows_process(event: &Event) -> bool {
+pub(super) fn follows_process(event: &Event) -> bool {
     matches!(
         event.kind,
         Kind::Start | Kind::Wiped | Kind::Damaged | Kind::Stopped

@@ -58,6 +58,14 @@ struct Entrance {
     save: At,
 }
 
+/// The evidence that a member has restarted without an entry that it had acknowledged.
+#[allow(clippy::large_enum_variant, reason = "it is only returned")]
+pub(super) enum Loss {
+    Proven(Breach),
+    /// It has never logged the entry, unless it did so after the end of an excerpt of its events.
+    Unlogged,
+}
+
 /// The facts about one member with which its acknowledgments are compared.
 #[derive(Debug, Default)]
 pub(super) struct Past {
@@ -146,17 +154,16 @@ impl Past {
         Some(self.entrances[position.ok()?].save)
     }
 
-    /// Returns the breach if the member has restarted without an entry of the `acks` that `leader`
+    /// Returns the loss if the member has restarted without an entry of the `acks` that `leader`
     /// received in `term`. A later event can refute it, so the member's events must have ended.
-    pub(super) fn lost_entry(&self, term: Term, leader: &str, acks: &Acks) -> Option<Breach> {
+    pub(super) fn lost_entry(&self, term: Term, leader: &str, acks: &Acks) -> Option<Loss> {
         let (index, received) = acks.highest;
         let mut later = self.restarts.range(term..).take(LATER_RESTARTS_MAX);
         let (_, restart) = later.find(|(_, it)| it.has_lost(term, index))?;
 
-        // An entry that it never logged may only be beyond the end of an excerpt of its events.
         let has_left_term = self.entrances.last().is_some_and(|it| it.term > term);
         if index > restart.last && !has_left_term {
-            return None;
+            return Some(Loss::Unlogged);
         }
 
         let fact = Fact::AcknowledgedLost {
@@ -164,7 +171,8 @@ impl Past {
             index,
             leader: leader.to_owned(),
         };
-        Some(Breach::new(fact, restart.start, term).proven_by([received]))
+        let breach = Breach::new(fact, restart.start, term);
+        Some(Loss::Proven(breach.proven_by([received])))
     }
 
     /// Returns the breach if one of the `acks` of `term` answers a request that arrived after the

@@ -28,6 +28,9 @@ pub struct Report {
     pub events: BTreeMap<Kind, u64>,
     /// The optional fields that occurred.
     pub fields: BTreeSet<Field>,
+    /// The fields that occurred in a kind for which they have no meaning, as in `applied.term`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ignored_fields: Vec<String>,
     /// How often each situation was reached, if the reported kinds can show it.
     pub situations: BTreeMap<Situation, u64>,
     /// The number of members, summed over all groups.

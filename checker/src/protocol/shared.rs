@@ -90,9 +90,9 @@ impl Conventions {
     /// Returns true if `cause` hides a step from an invariant that otherwise counts as checked.
     pub(super) fn confirms_gap(&self, cause: &GapCause) -> bool {
         match cause {
-            GapCause::UnreportedEntry { .. } | GapCause::NullEntries => {
-                self.can_check(Invariant::EntriesStay)
-            }
+            GapCause::UnreportedEntry { .. }
+            | GapCause::NullEntries
+            | GapCause::UnloggedAck { .. } => self.can_check(Invariant::EntriesStay),
             GapCause::OmittedEntries => {
                 let omits_empty_lists = self.lists_entries && !self.lists_empty_logs;
                 omits_empty_lists && self.can_check(Invariant::EntriesStay)

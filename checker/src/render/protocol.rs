@@ -346,6 +346,11 @@ impl Display for GapCause {
             GapCause::LeaderZero => f.write_str(
                 "`leader` is 0, but no member has that name; omit the field if there is no leader",
             ),
+            GapCause::UnloggedAck { peer, index } => write!(
+                f,
+                "{peer} has acknowledged entry {index}, but no `log` has that entry, so a restart \
+                 may have lost it; report each entry before it is stored"
+            ),
             GapCause::UnreportedFlush { index } => write!(
                 f,
                 "the member discarded its entries up to {index}, but no member reports a snapshot \
@@ -373,8 +378,8 @@ impl Display for Problem {
                 "not a valid event: {reason}; see docs/reference/events.md"
             ),
             Problem::Truncated => f.write_str(
-                "the event is incomplete, and no `start` follows it; write each event as one \
-                 line, with a single write",
+                "the event is incomplete, and not every member of its file has a `start` after \
+                 it; write each event as one line, with a single write",
             ),
             Problem::Oversized => f.write_str(
                 "the event is longer than 16 MiB; list fewer entries, and end each event with a \

@@ -96,6 +96,7 @@ pub(crate) fn summarize(
         excused: report.excused,
         in_doubt: report.in_doubt,
         unreported_responses,
+        ignored_fields: report.ignored_fields,
         outcome,
     };
     (summary, violations)

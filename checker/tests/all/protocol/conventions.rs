@@ -4,7 +4,7 @@
 use std::fmt::Write as _;
 
 use ordeal_checker::protocol::Invariant::{self, *};
-use ordeal_checker::protocol::{GapCause, Kind, Report};
+use ordeal_checker::protocol::{Checker, GapCause, Kind, Report};
 use serde_json::json;
 
 use super::notation::{after_first_commit, by_member, causes, check, events};
@@ -39,6 +39,18 @@ fn alone(text: &str) -> Report {
 
 fn continued(text: &str) -> Report {
     check(&after_first_commit(text))
+}
+
+/// Checks the same events as [`continued`], as those of a cluster that has stopped.
+fn completed(text: &str) -> Report {
+    let mut checker = Checker::new();
+    let source = checker.add_source("test");
+    for event in after_first_commit(text) {
+        let line = format!("{event}\n");
+        checker.push(source, line.as_bytes()).unwrap();
+    }
+    checker.end_whole(source).unwrap();
+    checker.report()
 }
 
 #[test]
@@ -225,6 +237,37 @@ fn events_without_a_member_reach_every_member_of_the_file() {
 }
 
 #[test]
+fn events_for_a_group_reach_only_its_members_in_their_order() {
+    let fallen_groups = |notices: &[(&str, Option<u32>)]| {
+        let mut all = events("1 save group=1 term=5; 1 save group=2 term=5");
+        let notice = |(kind, group): &(_, _)| json!({"event": kind, "group": group});
+        all.extend(notices.iter().map(notice));
+        all.extend(events(
+            "1 start group=1 term=1; 1 save group=1 term=5; 1 start group=1 term=1
+             1 start group=2 term=1",
+        ));
+        Vec::from_iter(check(&all).violations.into_iter().flat_map(|it| it.group))
+    };
+
+    // Damage excuses every later start, but a wipe only the first.
+    assert_eq!(fallen_groups(&[("damaged", Some(1))]), ["2"]);
+    assert_eq!(fallen_groups(&[("wiped", Some(2))]), ["1"]);
+    assert_eq!(
+        fallen_groups(&[("damaged", Some(1)), ("wiped", None)]),
+        ["1"]
+    );
+    assert!(fallen_groups(&[("wiped", None), ("damaged", Some(1))]).is_empty());
+}
+
+#[test]
+fn fields_of_other_kinds_are_named() {
+    assert!(continued("").ignored_fields.is_empty());
+
+    let report = continued("2 applied index=2 term=1; 2 commit index=1 log_term=1 peer=null");
+    assert_eq!(report.ignored_fields, ["commit.log_term", "applied.term"]);
+}
+
+#[test]
 fn entry_that_no_event_announced_shows_a_gap() {
     let replaced = continued("2 start term=2 entries=2");
     assert!(matches!(
@@ -262,6 +305,10 @@ fn gaps_are_worded_with_their_place_and_fix() {
         )),
         continued(&format!("{BEHIND}; 2 start; 2 applied index=5")),
         continued("2 log term=1 snapshot=5@1; 2 snapshot entry=5@1; 2 compact index=6"),
+        completed(
+            "1 log term=1 from=2 entries=1; 1 got_ack term=1 peer=2 index=2
+             2 start term=1 vote=1 snapshot=0@0:[1,2,3] entries=1/7",
+        ),
     ];
     let gaps = reports.iter().map(|report| format!("{}\n", report.gaps[0]));
     insta::assert_snapshot!(String::from_iter(gaps));
@@ -306,6 +353,11 @@ fn received_acknowledgment_binds_its_sender_until_a_leader_replaces_the_entry() 
     );
     let never_logged = "3 save term=1; 3 log term=1 from=1 entries=1/7";
     assert_eq!(violated(never_logged, 1), []);
+    let whole = completed(&format!("{received}; {never_logged}; {}", restart(1)));
+    assert!(matches!(
+        undecided(&whole),
+        GapCause::UnloggedAck { index: 2, .. }
+    ));
     let later = format!("{never_logged}; {}; 3 save term=2", restart(1));
     assert_eq!(violated(&later, 2), [EntriesStay]);
 

@@ -101,6 +101,19 @@ fn only_a_start_shows_that_a_kill_has_cut_a_line() {
 }
 
 #[test]
+fn start_of_another_member_does_not_excuse_a_cut_line() {
+    let (cut, other_start) = (&LEADER[..20], START.replace("\"a\"", "\"b\""));
+    for separator in ["", "\n", "\n{\"event\":\"damaged\"}\n"] {
+        let before = format!("{START}\n{cut}{separator}{other_start}");
+        let error = read(&format!("{before}\n{LEADER}\n")).unwrap_err();
+        assert_eq!((error.line, error.problem), (2, Problem::Truncated));
+
+        // A process with several members may start them in any order.
+        assert!(read(&format!("{before}\n{START}\n{LEADER}\n")).is_ok());
+    }
+}
+
+#[test]
 fn complete_event_is_never_taken_for_a_cut_off_one() {
     let cut = &LEADER[..20];
     for text in [
@@ -206,9 +219,12 @@ fn invariant_is_skipped_without_the_field_that_it_compares() {
 #[test]
 fn damage_applies_to_members_that_report_later() {
     let rival = LEADER.replace("\"a\"", "\"b\"");
-    let report = read(&format!("{{\"event\":\"damaged\"}}\n{LEADER}\n{rival}\n")).unwrap();
-    assert_eq!(report.violations, []);
-    assert_eq!(report.in_doubt, [Invariant::ElectionSafety]);
+    let text = format!("{{\"event\":\"damaged\"}}\n{LEADER}\n{rival}\n");
+    for text in [text.replace('}', r#","group":1}"#), text] {
+        let report = read(&text).unwrap();
+        assert_eq!(report.violations, []);
+        assert_eq!(report.in_doubt, [Invariant::ElectionSafety]);
+    }
 }
 
 #[test]

@@ -39,6 +39,9 @@ pub(crate) struct TraceSummary {
     /// The kinds of responses that members have received, although none has reported sending one.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) unreported_responses: Vec<Kind>,
+    /// The fields that occurred in a kind for which they have no meaning, as in `applied.term`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) ignored_fields: Vec<String>,
     #[serde(flatten)]
     pub(crate) outcome: TraceOutcome,
 }

@@ -23,7 +23,11 @@ impl Display for TraceSummary {
                 if checked < all {
                     write!(f, " ({} skipped for lack of events)", all - checked)?;
                 }
-                if let Some(warning) = unreported_responses(&self.unreported_responses) {
+                let warnings = [
+                    unreported_responses(&self.unreported_responses),
+                    ignored_fields(&self.ignored_fields),
+                ];
+                for warning in warnings.into_iter().flatten() {
                     write!(f, "; warning: {warning}")?;
                 }
                 self.write_situations(f)?;
@@ -70,6 +74,17 @@ pub(crate) fn unreported_responses(kinds: &[Kind]) -> Option<String> {
             "members received responses, but none reported {}, so the handlers of requests were \
              not checked",
             names.join(" or ")
+        )
+    })
+}
+
+/// Returns the warning that events have `fields` of other kinds, if any.
+pub(crate) fn ignored_fields(fields: &[String]) -> Option<String> {
+    let names = Vec::from_iter(fields.iter().map(|field| format!("`{field}`")));
+    (!names.is_empty()).then(|| {
+        format!(
+            "ignored fields that belong to other kinds of events: {}",
+            names.join(", ")
         )
     })
 }

@@ -192,7 +192,7 @@ impl EventReader {
     fn read_to_end(&mut self) {
         while self.read_more() {}
         for file in self.files.iter_mut().filter(|file| file.error.is_none()) {
-            let ended = self.checker.end(file.source);
+            let ended = self.checker.end_whole(file.source);
             file.error = ended.err().map(|error| error.to_string());
         }
     }

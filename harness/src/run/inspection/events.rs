@@ -7,7 +7,7 @@
 use super::result::InspectionResult;
 use crate::finding::anomaly_kind::AnomalyKind;
 use crate::finding::facts::{TraceGap, TraceViolation};
-use crate::finding::wording::trace::unreported_responses;
+use crate::finding::wording::trace::{ignored_fields, unreported_responses};
 use ordeal_checker::finding::Finding;
 use ordeal_checker::protocol::{Invariant, Kind, Need};
 use ordeal_checker::render::grouped;
@@ -29,6 +29,8 @@ struct Checked {
     skipped: BTreeMap<Invariant, Vec<Need>>,
     #[serde(default)]
     unreported_responses: Vec<Kind>,
+    #[serde(default)]
+    ignored_fields: Vec<String>,
 }
 
 /// Returns the results of the tests, given the `trace` finding of the run.
@@ -50,6 +52,11 @@ pub(super) fn results(trace: &Finding) -> Vec<InspectionResult> {
         let advice = "Report each positive response. With an adapter, pass every request to its \
                       wrapper, and not to the library's own node.";
         results.push(InspectionResult::doubtful("responses", warning).with_advice(advice));
+    }
+    if let Some(warning) = ignored_fields(&facts.ignored_fields) {
+        let advice = "Check their names in docs/reference/events.md. An entry's term, for \
+                      example, is `log_term`.";
+        results.push(InspectionResult::doubtful("fields", warning).with_advice(advice));
     }
 
     let anomalies = trace.anomalies.iter();
