@@ -97,6 +97,27 @@ func TestReceivedSnapshotReplacesEntriesThatTheStoreKeeps(t *testing.T) {
 	)
 }
 
+func TestEntriesThatSurviveAConflictingSnapshotAreReported(t *testing.T) {
+	n := newFollower(t)
+
+	n.install(3, 2, "7")
+	n.expectOrder(
+		"log term:3,snapshot:{index:2,log_term:3,",
+		"log term:3,from:3,entries:[{log_term:2}]",
+		"ack term:3,index:2,",
+	)
+}
+
+func TestEntriesAfterAMatchingSnapshotAreNotReportedAgain(t *testing.T) {
+	n := newFollower(t)
+
+	n.install(2, 2, "7")
+	n.waitFor("ack term:2,index:2,")
+	if n.events.position("log term:2,from:3,") >= 0 {
+		t.Error("an entry that stays in the log is reported again")
+	}
+}
+
 func TestLeaderReportsItsEvidenceBeforeItsDecisions(t *testing.T) {
 	leader, follower := newPair(t)
 

@@ -114,7 +114,7 @@ func (m *ordealMember) reportSynced(index, term uint64) {
 	m.report(m.event("synced").position(index, term))
 }
 
-// rereadLog reports what a failed write has left from an index on, and returns the last such entry.
+// rereadLog reports what the store has from an index on, and returns the last such entry.
 func (m *ordealMember) rereadLog(from uint64) *raft.Log {
 	var entries []*raft.Log
 	last, err := m.logs.LastIndex()
@@ -122,7 +122,7 @@ func (m *ordealMember) rereadLog(from uint64) *raft.Log {
 		entries, err = m.readEntries(from, last)
 	}
 	if err != nil {
-		m.file.stop(fmt.Errorf("cannot read the log after a failed write: %w; check the store", err))
+		m.file.stop(fmt.Errorf("cannot read the log again: %w; check the store", err))
 		return nil
 	}
 

@@ -26,6 +26,7 @@ type ordealMember struct {
 	loadedIndex   ordealNumber // the end of the newest snapshot that was recovered or received
 	snapshotIndex ordealNumber // the end of the newest snapshot of any origin
 	installs      ordealNumber // the number of unanswered InstallSnapshot requests
+	staleFrom     ordealNumber // the first entry after a received snapshot that contradicts the log, or 0
 
 	file      *ordealFile
 	id        raft.ServerID

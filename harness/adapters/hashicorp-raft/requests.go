@@ -21,7 +21,7 @@ func (t ordealTransport) SetHeartbeatHandler(handle func(raft.RPC)) {
 	})
 }
 
-// relayRequests passes requests to the library. It does not wait for their responses.
+// relayRequests passes requests to the library. It waits for no response, except to a snapshot.
 func (m *ordealMember) relayRequests(library chan<- raft.RPC) {
 	incoming := m.transport.Consumer()
 	for {
@@ -35,10 +35,17 @@ func (m *ordealMember) relayRequests(library chan<- raft.RPC) {
 		exchange := m.intercept(&rpc)
 		select {
 		case library <- rpc:
-			go m.respond(exchange)
 		case <-m.stopped:
 			return
 		}
+
+		// No other request may change the log while it is compared with the snapshot.
+		if _, ok := rpc.Command.(*raft.InstallSnapshotRequest); ok {
+			result := <-exchange.response
+			m.reportStaleEntries()
+			exchange.response <- result
+		}
+		go m.respond(exchange)
 	}
 }
 

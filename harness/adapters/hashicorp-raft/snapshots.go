@@ -76,8 +76,28 @@ func (m *ordealMember) reportReceived(meta *raft.SnapshotMeta) {
 	m.reportSynced(meta.Index, meta.Term)
 	m.report(m.event("snapshot").snapshot(meta))
 
+	var own raft.Log
+	isCurrent := meta.Index >= m.loadedIndex.get()
+	if isCurrent && m.logs.GetLog(meta.Index, &own) == nil && own.Term != meta.Term {
+		m.staleFrom.set(meta.Index + 1)
+	}
+
 	m.adopt(meta)
 	m.reportRestored(meta)
+}
+
+// reportStaleEntries reports the entries that the store still has after a snapshot that contradicts
+// them. The event of the snapshot implies that they are gone, but the library may keep them.
+func (m *ordealMember) reportStaleEntries() {
+	from := m.staleFrom.get()
+	if from == 0 {
+		return
+	}
+
+	m.staleFrom.set(0)
+	if last := m.rereadLog(from); last != nil && last.Index <= m.lastIndex.get() {
+		m.reportSynced(last.Index, last.Term) // These entries were durable before.
+	}
 }
 
 // adopt notes that a recovered or received snapshot replaces the log up to its index.
