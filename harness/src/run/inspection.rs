@@ -86,17 +86,25 @@ pub(crate) async fn inspect(
         report: &mut *report,
         seen: Observations::default(),
     };
-    let is_working = inspection.test_all(&runner).await?;
-    let seen = Observations {
-        can_lose_power: backends.disk.is_some() && setting.site.has_private_namespaces(),
-        ..inspection.seen
-    };
+    let data = inspection.test_all(&runner).await?;
+    let Inspection {
+        mut members,
+        mut seen,
+        ..
+    } = inspection;
     drop(subject);
 
     // These faults exercise the commands that the target declares; see `schedule_declared`.
-    if is_working && !plan.faults.scheduled().is_empty() {
+    if data.is_served && !plan.faults.scheduled().is_empty() {
         test_declared(&mut runner, &plan, report).await?;
     }
+
+    let subject = Subject::new(&plan, setting, runner.deployed(), runner.deadline_clock());
+    let disk = test_disk(&data, &Crashes::new(&subject, &mut members)).await?;
+    seen.uses_disks = data.storage.uses_disks() && disk.grade != Grade::Wrong;
+    seen.can_lose_power = backends.disk.is_some() && setting.site.has_private_namespaces();
+    report(disk);
+    drop(subject);
 
     let (plan, record) = runner.stop().await?;
     for result in record.trace.iter().flat_map(events::results) {
@@ -127,6 +135,27 @@ async fn test_declared(
     Ok(())
 }
 
+/// Tests that the `data` is on the faulty disks. This comes last, because it may erase them.
+async fn test_disk(data: &Data, crashes: &Crashes<'_>) -> Result<InspectionResult, RunError> {
+    let erased = match &data.marker {
+        Some(marker) if data.storage.is_in_doubt(data.survival) => {
+            crashes.test_erasure(marker).await?
+        }
+        _ => Survival::Unknown,
+    };
+    Ok(data.storage.disk_result(data.survival, erased))
+}
+
+/// The state of the cluster's data after the restart of all nodes.
+struct Data {
+    /// A write from before the restart, and its fate.
+    marker: Option<Marker>,
+    survival: Survival,
+    storage: Storage,
+    /// Whether all nodes work.
+    is_served: bool,
+}
+
 /// The tests of a running cluster, and what they have found so far.
 struct Inspection<'a> {
     subject: &'a Subject<'a>,
@@ -136,8 +165,8 @@ struct Inspection<'a> {
 }
 
 impl<'a> Inspection<'a> {
-    /// Runs the tests of the client and of the cluster. Returns true if all nodes work afterward.
-    async fn test_all(&mut self, runner: &Runner<'_>) -> Result<bool, RunError> {
+    /// Runs the tests of the client and of the cluster, up to the restart of all nodes.
+    async fn test_all(&mut self, runner: &Runner<'_>) -> Result<Data, RunError> {
         let subject = self.subject;
         let meter = DiskUseMeter::default();
         meter
@@ -169,10 +198,6 @@ impl<'a> Inspection<'a> {
             disk_use: meter.measure(subject.deployed).await,
             outside,
         };
-        self.seen.uses_disks = storage
-            .disk_use
-            .as_ref()
-            .is_some_and(|disks| !disks.used.is_empty());
 
         let has_restarted = restart.is_ok();
         let (restart, survival) = match restart {
@@ -181,8 +206,12 @@ impl<'a> Inspection<'a> {
             Err(Setback::Error(error)) => return Err(error),
         };
         (self.report)(restart);
-        (self.report)(storage.disk_result(survival));
-        Ok(has_restarted && !self.members.are_broken())
+        Ok(Data {
+            marker,
+            survival,
+            storage,
+            is_served: has_restarted && !self.members.are_broken(),
+        })
     }
 
     /// Runs the examples of every workload that the target supports.

@@ -22,6 +22,7 @@ tests! {
     followers_that_refuse_requests_pass_by_voting: Cluster(8),
     fixed_primary_is_a_weaker_promise: Cluster(5),
     data_outside_the_disk_is_named: Cluster(3),
+    log_outside_the_disk_is_harmless: Cluster(3),
     target_that_declares_no_persistence_is_not_restarted: Cluster(5),
     refused_restart_is_told_from_a_crash: Cluster(3),
     failed_start_names_its_cause: Cluster(5),
@@ -257,8 +258,17 @@ fn data_outside_the_disk_is_named() {
     // A log on the disk must not hide that.
     let log = "print(key, file=open(f'{data}/requests', 'a'), flush=True); file.write(";
     starter.change("server.py", "file.write(", log);
+    let text = starter.checked(&["--nodes", "1"], 1);
+    assert_marks(&text, &[("restart", "ok"), ("disk", "WRONG")]);
+    assert_contains(&text, &["write to {home}/wal,"]);
+}
+
+fn log_outside_the_disk_is_harmless() {
+    let starter = impatient_starter();
+    let log = "print(key, file=open('requests', 'a'), flush=True); file.write(";
+    starter.change("server.py", "file.write(", log);
     let text = starter.checked(&["--nodes", "1"], 0);
-    assert_contains(&text, &["No disk fault reaches {home}/wal"]);
+    assert_marks(&text, &[("restart", "ok"), ("disk", "ok")]);
 }
 
 fn target_that_declares_no_persistence_is_not_restarted() {

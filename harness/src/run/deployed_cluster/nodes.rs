@@ -116,12 +116,17 @@ impl Nodes {
             // An error means that the process has just exited, which has the same result.
             let _ = self.kill(node);
         }
-        let erased = self.programs.erase(node);
-        erased.map_err(|error| format!("cannot erase the data of {node}: {error}"))?;
+        self.erase(node)?;
 
         self.starts.lock().entry(node).or_default().joined = Some(members);
         self.start(node).map_err(|error| error.to_string())?;
         Ok(())
+    }
+
+    /// Removes the data of `node`, which must not be running.
+    pub(in crate::run) fn erase(&self, node: Node) -> Result<(), String> {
+        let erased = self.programs.erase(node);
+        erased.map_err(|error| format!("cannot erase the data of {node}: {error}"))
     }
 
     /// Returns the process of `node`, if it is running or paused.

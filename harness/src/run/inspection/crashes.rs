@@ -9,6 +9,7 @@ use super::storage::{RESTART, Survival};
 use super::subject::Subject;
 use crate::finding::facts::NodeOutput;
 use crate::run::error::RunError;
+use crate::target::system::Description;
 use ordeal_nemesis::internal::Topology;
 use ordeal_nemesis::process::{Lifecycle as _, State};
 use ordeal_nemesis::{FaultClass, Node};
@@ -258,9 +259,57 @@ impl<'a> Crashes<'a> {
             self.await_service(&nodes).await?;
         }
 
-        let Some(marker) = marker else {
+        match marker {
+            Some(marker) => self.look_for(marker).await,
+            None => Ok(Survival::Unknown),
+        }
+    }
+
+    /// Kills all nodes, erases their disks, starts them again, and then looks for `marker`. No
+    /// other test can follow, because the cluster may not work afterward.
+    pub(super) async fn test_erasure(&self, marker: &Marker) -> Result<Survival, RunError> {
+        if !self.can_start_anew() {
             return Ok(Survival::Unknown);
+        }
+
+        match self.restart_erased(marker).await {
+            Ok(survival) => Ok(survival),
+            Err(Setback::NoRestart(_)) => Ok(Survival::Unknown),
+            Err(Setback::Error(error)) => Err(error),
+        }
+    }
+
+    /// Returns true if the nodes can be replaced by a second cluster on the erased disks.
+    fn can_start_anew(&self) -> bool {
+        let subject = self.subject;
+        let is_ready = |node: Node| {
+            // The protocol events of a second cluster would contradict those of the first.
+            let events = subject.setting.directory.protocol_events(node).metadata();
+            let has_events = events.is_ok_and(|file| file.len() > 0);
+            subject.deployed.nodes.live_pid(node).is_some() && !has_events
         };
+
+        let system = subject.plan.cluster.system.as_ref();
+        system.is_some_and(Description::starts_again_as_new)
+            && self.topology.members(None).into_iter().all(is_ready)
+    }
+
+    async fn restart_erased(&self, marker: &Marker) -> Result<Survival, Setback> {
+        let all = self.topology.members(None);
+        self.take_out(&all).await?;
+        for &node in &all {
+            let nodes = self.subject.deployed.nodes.clone();
+            if spawn_blocking(move || nodes.erase(node)).await?.is_err() {
+                return Ok(Survival::Unknown);
+            }
+        }
+
+        self.bring_back(&all).await?;
+        self.await_service(&all).await?;
+        self.look_for(marker).await
+    }
+
+    async fn look_for(&self, marker: &Marker) -> Result<Survival, Setback> {
         let nodes = self.subject.serving_nodes();
         let seen = repeat_read(self.subject, &nodes, marker.read(), |seen| {
             marker.is_in(seen)

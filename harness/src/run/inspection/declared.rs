@@ -1,4 +1,4 @@
-//! Tests the commands that a target declares in its `target.toml`, such as admin operations and
+//! Tests the commands that a target declares in its `target.toml`, such as admin commands and
 //! custom faults, by injecting a fault that uses each of them once.
 
 use super::result::InspectionResult;
@@ -18,7 +18,7 @@ const REST_MS: u64 = 500;
 
 /// Replaces the faults of `plan` by the following ones, in sequence. An external cluster gets none.
 ///
-/// - One fault for each admin operation, custom fault and upgrade step.
+/// - One fault for each admin command, custom fault and upgrade step.
 /// - A crash of each whole group that has a `recover` command, which only such a crash runs.
 pub(crate) fn schedule_declared(plan: &mut Plan) {
     if !plan.capabilities().needs_sandbox {

@@ -179,7 +179,7 @@ impl Outlook {
         let loses_power = has(FaultKind::PowerLoss) && seen.can_lose_power;
 
         for (subject, is_tested) in [
-            ("crashes", has(FaultKind::Kill)),
+            ("kills", has(FaultKind::Kill)),
             ("pauses", has(FaultKind::Pause)),
             ("partitions", has(FaultKind::Partition)),
             ("clock faults", has(FaultKind::Clock)),

@@ -5,6 +5,9 @@
 //! | kept | used | all is well |
 //! | kept | unused | the description is wrong: the data is somewhere else |
 //! | lost | either | the system persists nothing, or not at once |
+//!
+//! A used disk may hold only a log. If other files change too, the disks are therefore erased, and
+//! the data must be gone afterward.
 
 use super::result::{InspectionResult, listed};
 use crate::finding::facts::DiskUse;
@@ -67,8 +70,18 @@ impl Storage {
         }
     }
 
-    /// Returns the result of the disk test.
-    pub(super) fn disk_result(&self, survival: Survival) -> InspectionResult {
+    /// Returns true if data that had this `survival` may be either on the disks or elsewhere.
+    pub(super) fn is_in_doubt(&self, survival: Survival) -> bool {
+        survival == Survival::Kept && self.uses_disks() && !self.outside.is_empty()
+    }
+
+    pub(super) fn uses_disks(&self) -> bool {
+        (self.disk_use.as_ref()).is_some_and(|disks| !disks.used.is_empty())
+    }
+
+    /// Returns the result of the disk test, from the fate of a write at a restart and, if the disks
+    /// were erased, after that.
+    pub(super) fn disk_result(&self, survival: Survival, erased: Survival) -> InspectionResult {
         if self.persists_nothing {
             return InspectionResult::not_tested(DISK, "the target persists nothing");
         }
@@ -87,15 +100,7 @@ impl Storage {
             if !unused.is_empty() {
                 detail = format!("{detail}; {} did not", listed(unused));
             }
-            let result = InspectionResult::passed(DISK, detail);
-            return match self.files() {
-                None => result,
-                Some(files) => result.with_advice(format!(
-                    "No disk fault reaches {files}, which also changed with the writes. If the \
-                         data is there, a run does not test its durability: {}.",
-                    self.fix()
-                )),
-            };
+            return self.used_disk_result(detail, erased);
         }
 
         if !unknown.is_empty() {
@@ -118,6 +123,25 @@ impl Storage {
             (_, None) => InspectionResult::weaker(DISK, detail, NO_PERSISTENCE).with_advice(format!(
                 "If the system keeps its data only in memory, set `{NO_PERSISTENCE}`. Otherwise \
                  {fix}."
+            )),
+        }
+    }
+
+    /// Returns the result for disks that were used, as `detail` says.
+    fn used_disk_result(&self, detail: String, erased: Survival) -> InspectionResult {
+        let fix = self.fix();
+        match (self.files(), erased) {
+            (None, _) | (_, Survival::Lost) => InspectionResult::passed(DISK, detail),
+            (Some(files), Survival::Kept) => {
+                let detail = "the nodes still had their data after their faulty disks were erased";
+                InspectionResult::wrong(DISK, detail).with_advice(format!(
+                    "They also write to {files}, where no disk fault reaches. To test that data, \
+                     {fix}."
+                ))
+            }
+            (Some(files), _) => InspectionResult::doubtful(DISK, detail).with_advice(format!(
+                "No disk fault reaches {files}, which also changed with the writes. If the data is \
+                 there, a run does not test its durability: {fix}."
             )),
         }
     }
@@ -145,7 +169,7 @@ impl Storage {
 
 #[cfg(test)]
 mod tests {
-    use super::super::result::Grade::{NotTested, Passed, Weaker, Wrong};
+    use super::super::result::Grade::{Doubtful, NotTested, Passed, Weaker, Wrong};
     use super::*;
     use Survival::{Kept, Lost, Unknown};
     use ordeal_nemesis::Node;
@@ -185,7 +209,7 @@ mod tests {
             let storage = storage(used, outside);
             let results = [
                 storage.restart_result(survival),
-                storage.disk_result(survival),
+                storage.disk_result(survival, Unknown),
             ];
             assert_eq!(
                 results.map(|result| result.grade),
@@ -196,10 +220,19 @@ mod tests {
     }
 
     #[test]
+    fn erased_disks_tell_data_from_a_log() {
+        let storage = storage(3, &["{home}/wal"]);
+        assert!(storage.is_in_doubt(Kept));
+
+        let grades = [Lost, Kept, Unknown].map(|erased| storage.disk_result(Kept, erased).grade);
+        assert_eq!(grades, [Passed, Wrong, Doubtful]);
+    }
+
+    #[test]
     fn declared_loss_is_accepted() {
         let mut volatile = storage(0, &[]);
         volatile.persists_nothing = true;
-        assert_eq!(volatile.disk_result(Lost).grade, NotTested);
+        assert_eq!(volatile.disk_result(Lost, Unknown).grade, NotTested);
 
         let mut lossy = storage(3, &[]);
         lossy.permits_loss = true;

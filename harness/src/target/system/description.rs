@@ -396,6 +396,19 @@ impl Description {
             .all(|role| role.one_shot)
     }
 
+    /// Returns true if nodes with empty disks form a new cluster merely by being started again,
+    /// without any step that only a first start has.
+    pub(crate) fn starts_again_as_new(&self) -> bool {
+        let is_plain = |role: &Role| {
+            role.first_prepare.is_none()
+                && role.recover.is_none()
+                && role.bootstrap.is_empty()
+                && role.founder_flags.is_empty()
+        };
+        let has_one_plain_role = matches!(&self.roles()[..], [only] if is_plain(only));
+        has_one_plain_role && self.bootstrap.is_empty() && !self.client.has_setup
+    }
+
     // Cluster sizes
 
     /// Returns the cluster size if the plan sets none.
@@ -504,7 +517,7 @@ impl Description {
             || self.start_in_order
     }
 
-    /// Returns the timeout of a lifecycle command, an admin operation or a step of a custom fault.
+    /// Returns the timeout of a lifecycle command, an admin command or a step of a custom fault.
     pub(crate) fn command_timeout(&self) -> Duration {
         self.timing.command_timeout()
     }

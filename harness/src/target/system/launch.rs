@@ -457,6 +457,11 @@ fn host_of(values: &Placeholders<'_>) -> Host {
 
 /// Durably removes the contents of the data directory `data`, so that the next start prepares it.
 pub(super) fn erase(data: &Path) -> io::Result<()> {
+    if data.is_symlink() {
+        let message = "it is a symbolic link, which may lead out of the run; keep it a directory";
+        return Err(io::Error::other(message));
+    }
+
     fs::create_dir_all(data)?;
     clear(data)?;
     File::open(data)?.sync_all()

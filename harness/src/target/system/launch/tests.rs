@@ -160,3 +160,15 @@ fn returning_node_keeps_data_that_needed_no_preparation() {
     fs::create_dir_all(launch.data.join("log")).unwrap();
     assert!(launch.begin_preparation().unwrap().is_none());
 }
+
+#[test]
+fn data_behind_a_symbolic_link_is_not_erased() {
+    let directory = tempfile::tempdir().unwrap();
+    let [data, outside] = ["data", "outside"].map(|name| directory.path().join(name));
+    fs::create_dir(&outside).unwrap();
+    fs::write(outside.join("wal"), "").unwrap();
+    std::os::unix::fs::symlink(&outside, &data).unwrap();
+
+    erase(&data).unwrap_err();
+    assert!(outside.join("wal").exists());
+}
