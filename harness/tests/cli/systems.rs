@@ -60,6 +60,7 @@ tests! {
     postgres_standbys_reconnect_after_a_power_loss_during_setup: Slow("takes 20 s")
         => assert_on_fuse("postgres-standby-reconnects", "commit=on", "valid valid valid"),
     nats_stream_is_gone_only_if_missing_continuously: Waiting(10),
+    nats_is_stopped_only_after_a_new_critical_write_error: Waiting(4),
     example_on_hashicorp_raft_passes_without_snapshot_transfers: Slow("builds a Go program"),
     example_on_etcd_raft_passes_a_default_run: Slow("builds a Go program"),
 }
@@ -374,6 +375,32 @@ fn nats_loses_unsynced_writes_on_power_loss() {
     let place = Results::new();
     let plan = untimed(&place, "nats-power-loss", &steps);
     assert_validities("nats", &plan, "sync=default", "_ invalid _");
+}
+
+/// Debian's server is older than the versions that disable a stream, so a script stands in for it.
+fn nats_is_stopped_only_after_a_new_critical_write_error() {
+    prerequisite::python();
+    let exit_code = |line: &str, seconds: u32| {
+        let place = Results::new();
+        let log = place.write("log", "[ERR] Critical write error: of an earlier process\n");
+        let print = format!("echo '{line}' >>'{log}'; sleep 1");
+        let script = format!("for _ in $(seq {seconds}); do {print}; done");
+        let mut server = Command::new("sh").args(["-c", &script]).start();
+
+        let pid_file = place.write("pid", server.id().to_string());
+        let mut restarter = Command::new("python3");
+        restarter.arg(source("systems/nats/restarter.py"));
+        let mut restarter = restarter.args([log, pid_file]).start();
+
+        let status = server.wait().unwrap();
+        assert_eq!(restarter.try_wait().unwrap(), None);
+        restarter.kill().unwrap();
+        restarter.wait().unwrap();
+        status.code()
+    };
+
+    assert_eq!(exit_code("[ERR] Critical write error: EIO", 60), None);
+    assert_eq!(exit_code("[WRN] Slow write", 3), Some(0));
 }
 
 /// Acts as a NATS server that answers every request with "stream not found".
