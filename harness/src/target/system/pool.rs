@@ -347,6 +347,24 @@ mod tests {
         assert!(error.contains("oh dear"), "{error}");
     }
 
+    #[tokio::test]
+    async fn program_that_reads_a_request_late_is_not_hung() {
+        let client = "command = []\nprotocol = 2\nmax_concurrent_requests = 2";
+        let pool = Pool::new(&toml::from_str(client).unwrap(), Duration::from_secs(20));
+        pool.cluster.set([NODE.0.into()].into()).unwrap();
+
+        // The first response is 12 s late, but comes 6 s after the program has read its request.
+        let script = r#"echo ready; sleep 7; read one; read two; echo '{"id":2,"ok":2}'
+                        sleep 6; echo '{"id":1,"ok":1}'; read line"#;
+        let connect = || pool.connect(NODE.into(), || shell(script), Duration::from_secs(1));
+        let (mut first, mut second) = (connect().await.unwrap(), connect().await.unwrap());
+
+        let read = Request::of("read", Key(1), Value::Null);
+        tokio::join!(first.invoke_request(&read), second.invoke_request(&read));
+        drop((first, second));
+        pool.finish().await.unwrap();
+    }
+
     /// Returns the reply to the last of `results`, and whether the client has kept the protocol.
     async fn last_reply(request: &Request, results: &[&str]) -> (Reply, bool) {
         let answers = results

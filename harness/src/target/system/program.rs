@@ -124,6 +124,12 @@ struct QueuedRequest {
     response: oneshot::Sender<ProgramResponse>,
 }
 
+impl QueuedRequest {
+    fn deadline_from_now(&self) -> Instant {
+        Instant::now() + self.request_timeout + GRACE_PERIOD
+    }
+}
+
 impl Program {
     /// Starts `command` in this thread's network namespace and waits until it prints `ready`.
     ///
@@ -231,7 +237,20 @@ struct PendingRequest {
     line: String,
     /// The time at which the program is considered hung if it has not responded.
     deadline: Instant,
+    /// Whether the program is known to have read it.
+    is_read: bool,
     queued: QueuedRequest,
+}
+
+impl PendingRequest {
+    /// Records that the program has read the request by now. A program that has fallen behind
+    /// starts its own timeout late, so the deadline starts again.
+    fn mark_read(&mut self) {
+        if !self.is_read {
+            self.is_read = true;
+            self.deadline = self.queued.deadline_from_now();
+        }
+    }
 }
 
 /// The task that owns a program's pipes and matches responses to requests.
@@ -300,11 +319,11 @@ impl ProgramTask {
     fn send(&mut self, queued: QueuedRequest) {
         self.last_id += 1;
         let line = queued.request.encode(self.last_id, queued.request_timeout);
-        let deadline = Instant::now() + queued.request_timeout + GRACE_PERIOD;
         self.process.queue_input(&line);
         let pending = PendingRequest {
             line,
-            deadline,
+            deadline: queued.deadline_from_now(),
+            is_read: false,
             queued,
         };
         self.pending.insert(self.last_id, pending);
@@ -330,6 +349,11 @@ impl ProgramTask {
             }
         };
         let pending = pending.ok_or_else(|| invalid("no pending request matches it"))?;
+
+        // A program reads its requests in order.
+        let earlier = self.pending.range_mut(..response.id.unwrap_or(0));
+        earlier.for_each(|(_, request)| request.mark_read());
+
         // A caller that gave up has already recorded the operation as indeterminate.
         drop(pending.queued.response.send(response));
         Ok(())
