@@ -9,6 +9,7 @@ use std::time::Duration;
 tests! {
     loss_is_seen_and_announced_in_its_own_episode,
     run_is_never_silent_for_long,
+    silent_schedule_waits_for_its_next_fault,
     every_workload_meets_an_episode_that_prefers_one,
     default_run_names_the_situations_that_it_has_missed,
     snapshot_without_a_lag_counts_as_tested,
@@ -83,6 +84,16 @@ fn run_is_never_silent_for_long() {
         previous = seconds;
     }
     assert!(previous > 68.0, "{log}");
+}
+
+fn silent_schedule_waits_for_its_next_fault() {
+    let fault = "{ id = 1, at_ms = 25000, for_ms = 500, fault = 'pause n2' }";
+    let plan = format!("{CLIENTS}workload = 'register'\ntime = '30s'\nfault = [{fault}]");
+    let (_, output) = simulated(Behavior::default(), &plan, 0);
+
+    let log = stderr(&output);
+    assert_contains(&log, &["the next fault or heal"]);
+    assert!(!log.contains("end of the warm-up"), "{log}");
 }
 
 fn every_workload_meets_an_episode_that_prefers_one() {

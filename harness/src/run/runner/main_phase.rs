@@ -98,6 +98,9 @@ impl<'r, 'a> MainPhase<'r, 'a> {
             .filter(|left| *left < planned_time);
         let end = Instant::now() + shortened_time.unwrap_or(planned_time);
 
+        // Steps replace this by their own text, but a schedule has none.
+        self.run.live.set_activity("the next fault or heal");
+
         let lost_files = Arc::default();
         let injection = self
             .injector
