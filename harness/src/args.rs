@@ -73,7 +73,7 @@ Exit codes:
   2    undecided
   3    violation of progress
   64   invalid usage or plan
-  70   the harness failed
+  70   ordeal, a client or the cluster's start failed
   130  interrupted")]
 pub(crate) struct Cli {
     #[command(subcommand)]
@@ -124,7 +124,7 @@ pub(crate) enum Command {
     Serve(ServeArgs),
     /// Convert a history to Jepsen's EDN format
     Export(ExportArgs),
-    /// List the systems, workloads and kinds of faults
+    /// List the systems, workloads and classes of faults
     List {
         /// systems, workloads, nemeses, themes, scenarios, defects, models or all, for their
         /// details; or the name of a theme, for its file

@@ -195,7 +195,7 @@ impl From<WithKnown> for Exit {
     }
 }
 
-/// The fault classes, situations and workloads that a run did not exercise.
+/// The fault classes, situations, workloads and standbys that a run did not exercise.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct NotExercised {
     /// The classes without a confirmed fault.
@@ -205,6 +205,9 @@ pub(crate) struct NotExercised {
     pub(crate) situations: Vec<Unreached>,
     /// The workloads that the target supports, but of which no operation succeeded.
     pub(crate) workloads: Vec<String>,
+    /// The standbys of a fixed primary that never answered a client, and so may not work at all.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) standbys: Vec<String>,
 }
 
 /// The version of the `verdict.json` format that this program writes.

@@ -3,11 +3,8 @@
 use clap::Arg;
 
 /// Each heading, with the long names of its flags, separated by spaces.
-const GROUPS: [(&str, &str); 7] = [
-    (
-        "System",
-        "target option nodes defect node-binary node-flag promote-after",
-    ),
+const GROUPS: [(&str, &str); 8] = [
+    ("System", "target option nodes node-flag promote-after"),
     (
         "Checks",
         "workload level loss-window recovery-bound min-rounds min-operations known",
@@ -33,6 +30,7 @@ const GROUPS: [(&str, &str); 7] = [
         "Many runs",
         "runs budget stop-at-first shard baseline regressions",
     ),
+    ("Bundled node", "defect node-binary"),
 ];
 
 /// The flags that most people need. `-h` shows only these.

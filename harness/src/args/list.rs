@@ -35,6 +35,9 @@ impl Topic {
         ("models", Topic::Models),
         ("all", Topic::All),
     ];
+
+    /// The other words by which users look for a topic.
+    const SYNONYMS: [(&str, Topic); 2] = [("targets", Topic::Systems), ("faults", Topic::Nemeses)];
 }
 
 impl Listing {
@@ -45,6 +48,10 @@ impl Listing {
 
     /// Returns the listing that `word` names or abbreviates.
     pub(super) fn parse(word: &str) -> Result<Self, UnknownName> {
+        if let Some((_, topic)) = Topic::SYNONYMS.iter().find(|(name, _)| *name == word) {
+            return Ok(Listing::Topic(*topic));
+        }
+
         // Released versions had only themes, whose prefixes keep their meaning.
         let name = names::meant("theme", word, THEMES.iter().map(|(name, _)| *name))
             .or_else(|_| names::meant("topic or theme", word, Listing::names()))?;
@@ -77,6 +84,10 @@ mod tests {
         assert_eq!(
             Listing::parse("def").unwrap(),
             Listing::Topic(Topic::Defects)
+        );
+        assert_eq!(
+            Listing::parse("faults").ok(),
+            Listing::parse("nemeses").ok()
         );
     }
 }

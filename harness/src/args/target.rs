@@ -10,8 +10,8 @@ use std::path::PathBuf;
 pub(crate) enum TargetCommand {
     /// Create a directory with a working example: a target.toml, a server and any client
     New(NewArgs),
-    /// Test a target's client: run each operation once, then break its connections. Also test its
-    /// protocol events
+    /// Test a target's client, nodes, failover, restart and disks. For a built-in client, first
+    /// learn the responses, and save them in target.toml
     Check(TargetCheckArgs),
     /// Print a source file that reports the protocol events of a Raft library
     Adapter(AdapterArgs),

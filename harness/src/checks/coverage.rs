@@ -23,7 +23,7 @@ mod unused_disks;
 use crate::custom::OperationKinds;
 use crate::finding::check::Check;
 use crate::finding::facts::{ActiveFaults, ClassCount, FaultCoverage, FaultOutcome, Unhealed};
-use crate::plan::PlannedWorkers;
+use crate::plan::{FaultSource, PlannedWorkers};
 use crate::timeline::{Fault, Outcome, Run, Timeline};
 use crate::verdict::AxisVerdict;
 use activity::Activity;
@@ -131,8 +131,15 @@ pub(super) fn faults(coverage: &Coverage<'_>) -> Finding {
         (!faults.is_empty()).then_some(Unhealed { faults, active })
     });
 
+    // The faults of episodes are in the timeline only once their round has begun. Those in the
+    // plan of a session are merely possible.
+    let plan = coverage.run.plan;
+    let has_planned_faults =
+        plan.faults.source() != FaultSource::Prompt && !plan.classes().is_empty();
     let (validity, outcome) = if let Some(unhealed) = unhealed {
         (Validity::Invalid, FaultOutcome::NotHealed { unhealed })
+    } else if faults.is_empty() && timeline.is_interrupted() && has_planned_faults {
+        (Validity::Unknown, FaultOutcome::NoneStarted)
     } else if faults.is_empty() {
         (Validity::Valid, FaultOutcome::NonePlanned)
     } else if missing.is_empty() {

@@ -1,20 +1,22 @@
-//! Determines the fault classes, the situations and the workloads that a run did not exercise.
+//! Determines the fault classes, situations, workloads and standbys that a run did not exercise.
 //!
 //! Example: a run with `--nemesis kill` is valid, but says nothing about partitions.
 
 use super::coverage::unreached;
-use crate::timeline::{Fault, Run};
+use crate::timeline::{Fault, Run, operation};
 use crate::verdict::NotExercised;
+use ordeal_nemesis::Node;
 use ordeal_nemesis::internal::FaultKind;
 use ordeal_workloads::pairing::Operation;
 use ordeal_workloads::workload::Workload;
 use std::collections::BTreeSet;
 
-/// The workloads that had a successful operation, collected in one pass over the history.
+/// The workloads and nodes that had a successful operation, collected in one pass over the history.
 pub(super) struct Exercised<'a> {
     run: Run<'a>,
     workload: &'a dyn Workload,
     served: BTreeSet<&'a str>,
+    responders: BTreeSet<Node>,
 }
 
 impl<'a> Exercised<'a> {
@@ -23,6 +25,7 @@ impl<'a> Exercised<'a> {
             run,
             workload,
             served: BTreeSet::new(),
+            responders: BTreeSet::new(),
         }
     }
 
@@ -32,6 +35,7 @@ impl<'a> Exercised<'a> {
             let part = self.workload.part_of(&operation.invocation);
             self.served
                 .insert(part.unwrap_or(self.run.plan.workload_name()));
+            self.responders.extend(operation::responder(operation));
         }
     }
 
@@ -54,6 +58,20 @@ impl<'a> Exercised<'a> {
             fault_classes: classes.filter(|class| !confirmed.contains(class)).collect(),
             situations: unreached(self.run),
             workloads: workloads.map(ToString::to_string).collect(),
+            standbys: self.silent_standbys(),
         }
+    }
+
+    /// Returns the standbys in whose place the fixed primary has answered every request. Neither an
+    /// election nor a quorum shows that they work.
+    fn silent_standbys(&self) -> Vec<String> {
+        let topology = self.run.plan.cluster.topology();
+        let Some(primary) = topology.primary.filter(|it| self.responders.contains(it)) else {
+            return Vec::new();
+        };
+
+        let mut standbys = topology.members(Some(&topology.role_of(primary).group));
+        standbys.retain(|node| !self.responders.contains(node));
+        standbys.iter().map(Node::to_string).collect()
     }
 }

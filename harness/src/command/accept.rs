@@ -48,6 +48,12 @@ pub(crate) fn accept(args: &AcceptArgs) -> Result<Exit, Failure> {
     let destination = destination(args, &runs)?;
     let path = &destination.path;
     let shown = printable::path(path);
+    let directory = path.parent().filter(|it| !it.as_os_str().is_empty());
+    if directory.is_some_and(|it| !it.is_dir()) {
+        let why = format!("cannot write {shown}: its directory does not exist; create it first");
+        return Err(Failure::usage(why));
+    }
+
     let mut file = match path.symlink_metadata() {
         Ok(_) => super::known::read(path)?,
         Err(_) => KnownFile::default(),

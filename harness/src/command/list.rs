@@ -28,16 +28,16 @@ pub(crate) fn list(listing: Option<Listing>, targets: &Targets) -> Exit {
     exit_after_printing(print(&text), Exit::Valid)
 }
 
-/// Formats the names of the systems, the workloads and the kinds of faults.
+/// Formats the names of the systems, the workloads and the classes of faults.
 fn overview(targets: &Targets) -> String {
     let own = targets.iter().map(|target| target.name().to_owned());
     let systems = own.chain(built_in_systems(targets).map(|system| system.name));
-    let kinds = FaultKind::ALL.iter().map(ToString::to_string);
-    let kinds = kinds.filter(|kind| names::nemeses().any(|name| name == kind));
+    let classes = FaultKind::ALL.iter().map(ToString::to_string);
+    let classes = classes.filter(|class| names::nemeses().any(|name| name == class));
 
     let mut out = paragraph("systems (--target NAME, or the path of your own)", systems);
     out += &paragraph("workloads (--workload NAME)", names::workloads());
-    out += &paragraph("kinds of faults (--nemesis NAME,NAME)", kinds);
+    out += &paragraph("classes of faults (--nemesis NAME,NAME)", classes);
     out + "\
 `ordeal list TOPIC` prints the details:
   systems, workloads   requirements, options and operations
@@ -70,7 +70,7 @@ fn details(topic: Topic, targets: &Targets) -> String {
 
 fn systems(targets: &Targets) -> String {
     let own = targets.iter().map(|it| (it.name(), it.summary()));
-    let mut out = section("targets", own);
+    let mut out = section("bundled systems", own);
 
     let systems: Vec<Description> = built_in_systems(targets).collect();
     let needs = systems.iter().map(|it| (&it.name, it.describe()));

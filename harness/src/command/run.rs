@@ -36,7 +36,6 @@ use dry_run::dry_run;
 use nix::sys::prctl::set_pdeathsig;
 use nix::sys::signal::Signal;
 use nix::unistd::getppid;
-use ordeal_checker::render::counted;
 use ordeal_workloads::check::DEFAULT_BUDGET;
 use ordeal_workloads::workload::Workload;
 use rand::TryRng;
@@ -522,10 +521,7 @@ fn store_and_check(
     let mut stored = store(evidence);
 
     setting.progress.set_activity("the checks of the history");
-    print_error_line(format_args!(
-        "checking {}…",
-        counted(evidence.history.len(), "event")
-    ));
+    print_error_line(format_args!("checking the history…"));
     let name = setting.directory.name();
     let workload = &*setting.workload;
     let mut budget = DEFAULT_BUDGET;

@@ -8,7 +8,7 @@ use std::time::Duration;
 /// A duration with its unit, such as `500ms` or `2m`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
-#[cfg_attr(test, schemars(with = "String"))]
+#[cfg_attr(test, schemars(with = "String", extend("pattern" = r"^\s*(0|\d.*[a-zA-Z])\s*$")))]
 pub(crate) struct Span(pub Duration);
 
 impl Span {

@@ -70,9 +70,8 @@ pub(crate) struct Draft {
     /// leader; 0s permits none [default: what the target declares; otherwise 0s]
     #[arg(long, value_name = "DURATION", allow_hyphen_values = true)]
     pub(crate) loss_window: Option<Span>,
-    /// Kinds of faults to inject: a name from `ordeal list`, a nemesis or a theme, several of them,
-    /// such as kill,partition, or the path of a theme file [default: mixed, an episode of each
-    /// theme]
+    /// Faults to inject: names from `ordeal list nemeses` or `ordeal list themes`, such as
+    /// kill,partition, or the path of a theme file [default: mixed, an episode of each theme]
     #[arg(long, value_name = "NAME")]
     pub(crate) nemesis: Option<String>,
     /// Duration of each fault, such as 5s or 2s..8s. Faults then do not overlap [default: 1s..5s;

@@ -22,7 +22,7 @@ pub(crate) enum ListProblem {
     EmptyName,
     #[error("{0} is listed twice; remove one")]
     Repeated(Nemesis),
-    #[error("{0} cannot be combined with another nemesis; use it alone, or list kinds of faults")]
+    #[error("{0} cannot be combined with another nemesis; use it alone, or name only classes")]
     NotAlone(Nemesis),
     #[error("the run is too short for a fault of {0}; raise --time, or shorten the list")]
     NoTime(Nemesis),

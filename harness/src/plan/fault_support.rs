@@ -105,7 +105,7 @@ impl<'a> FaultSupport<'a> {
         if let Some(system) = &cluster.system
             && !system.admin.changes_members_at_once()
         {
-            return Some("the admin operation `change_members` is not declared".to_owned());
+            return Some("the admin command `change_members` is not declared".to_owned());
         }
         if !self.target.changes_members_at_once(&cluster.node_flags) {
             return Some("the node flags allow only changes of one voter".to_owned());

@@ -61,7 +61,7 @@ pub(super) fn next_step(report: &Report<'_>) -> Option<NextStep> {
     let incident = verdict.groups.first().map(|group| &group.first);
     if incident.is_some_and(|incident| incident.likely_cause.is_some()) {
         return Some(instruction(
-            "to confirm the cause, make the client name the node that answered (request.node)",
+            "to prove the cause, make the client name the node that answered (request.node)",
         ));
     }
 

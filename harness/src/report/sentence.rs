@@ -271,10 +271,14 @@ pub(super) fn not_exercised(
     };
     let workloads = &missing.workloads;
     let workloads = (!workloads.is_empty()).then(|| format!("workloads: {}", workloads.join(", ")));
+    let standbys = &missing.standbys;
+    let standbys = (!standbys.is_empty())
+        .then(|| format!("{}, which answered no client", standbys.join(", ")));
     let untested = excluded.into_iter().chain(faults);
     let untested = untested
         .chain(unreached_situations(missing))
-        .chain(workloads);
+        .chain(workloads)
+        .chain(standbys);
     let untested = untested.reduce(|all, part| format!("{all}; {part}"));
     let notes = [("tested", tested), ("not tested", untested)].into_iter();
     notes

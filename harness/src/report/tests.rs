@@ -31,6 +31,7 @@ fn mixed() -> Sample {
         situations: Vec::new(),
         fault_classes: vec![FaultKind::Memory, FaultKind::Clock],
         workloads: vec!["lock".into()],
+        standbys: vec!["n2".into(), "n3".into()],
     });
     verdict.consistency = AxisVerdict::of(vec![
         consistency("register", "linearizability", 3_188),
@@ -75,6 +76,7 @@ fn stuck() -> Sample {
         situations: Vec::new(),
         fault_classes: FaultKind::ALL[3..].to_vec(),
         workloads: Vec::new(),
+        standbys: Vec::new(),
     });
     let coverage = &mut sample.verdict.coverage;
     coverage

@@ -1,5 +1,5 @@
 //! Runs *tasks*: the commands and requests that a target declares for a node, such as a readiness
-//! test, an admin operation or a step of a custom fault. Also decides whether a failure shows an
+//! test, an admin command or a step of a custom fault. Also decides whether a failure shows an
 //! error in that declaration. A task's *key* is its name in `target.toml`.
 //!
 //! An injected fault can make a correct command fail. A command therefore counts as wrong only if

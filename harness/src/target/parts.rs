@@ -3,7 +3,7 @@
 //! ```text
 //!   Topology       which nodes there are, and when they should serve      (`plan/cluster.rs`)
 //!   NodePrograms   how each node starts; a `Deployment` provides the machines and fault backends
-//!   Driver         how to talk to the nodes: operations, status, admin operations, custom faults
+//!   Driver         how to talk to the nodes: operations, status, admin commands, custom faults
 //! ```
 //!
 //! A `target.toml` implements both traits directly. [`InRust`] adapts the public [`Target`] trait.

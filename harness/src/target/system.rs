@@ -368,7 +368,7 @@ impl Target for System {
     fn begin(&self, run_dir: &Path, addresses: &[Ipv4Addr]) -> Result<(), ClientError> {
         if self.description.needs_plan() {
             return Err(ClientError::new(format!(
-                "target {} has roles, lifecycle commands or admin operations, which the Target \
+                "target {} has roles, lifecycle commands or admin commands, which the Target \
                  trait cannot express; pass the path of its target.toml to --target",
                 self.name()
             )));

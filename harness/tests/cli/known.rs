@@ -462,6 +462,7 @@ fn accept_rejects_bad_input_and_changes_nothing() {
         ("--reason r --expires 2001-01-01", "2001-01-01"),
         ("--reason r --log (", "("),
         ("--reason r --known plan.toml", "plan.toml"),
+        ("--reason r --known absent/known.toml", "absent/known.toml"),
     ] {
         let output = results.simulated(&format!("accept runs/latest {flags}"), 64);
         assert_error(&output, 64, &[culprit]);

@@ -1,7 +1,7 @@
 //! The lists of faults behind steps such as `inject random network` and `inject declared`.
 //!
 //! Such a step names a *pool* instead of a fault, and gets the pool's next fault when its episode
-//! is planned. *Declared* faults are the target's own: custom faults, admin operations and
+//! is planned. *Declared* faults are the target's own: custom faults, admin commands and
 //! upgrades.
 
 use std::{collections::BTreeSet, mem};

@@ -94,7 +94,7 @@ pub fn is_sweep(name: &str) -> bool {
     [CRASH_POINTS, FILE_DAMAGE].contains(&name)
 }
 
-/// Returns each custom fault, admin operation and step of an upgrade. The first step of the upgrade
+/// Returns each custom fault, admin command and step of an upgrade. The first step of the upgrade
 /// comes first and its other steps last, so that the faults between them hit mixed versions.
 pub fn declared_bursts(model: &ClusterModel, seed: u64) -> Vec<Burst> {
     let mut bursts = upgrades(model, seed);

@@ -284,3 +284,43 @@ fn unconfirmed_classes_and_idle_workloads_are_listed() {
     let missing = run.verdict().not_exercised.unwrap();
     assert_eq!(missing.fault_classes, supported);
 }
+
+#[test]
+fn standby_that_answered_no_client_is_listed() {
+    let standbys = |failover: bool| {
+        let mut run = Run::clean();
+        let text = format!(
+            "workload = 'register'; nemesis = 'none'; nodes = 3; [system]; name = 'kv'; \
+             workloads = ['register']; port = 1; command = ['kv']; client.command = ['c']; \
+             failover = {failover}"
+        );
+        run.evidence.plan = plan(&text).unwrap();
+
+        // The client of n3 turns to n1.
+        for event in &mut run.events {
+            if event.kind == EventKind::Ok && event.node.as_deref() == Some("n3") {
+                event.node = Some("n1".into());
+            }
+        }
+        run.verdict().not_exercised.unwrap().standbys
+    };
+
+    assert_eq!(standbys(false), ["n3"]);
+    assert!(standbys(true).is_empty());
+}
+
+#[test]
+fn stop_before_the_first_round_is_not_a_plan_without_faults() {
+    let validity = |nemesis: &str| {
+        let text = format!("workload = 'register'; nemesis = '{nemesis}'; nodes = 3");
+        let found = finding("faults", |run| {
+            run.evidence.plan = plan(&text).unwrap();
+            run.record().faults.clear();
+            run.interrupt();
+        });
+        found.unwrap().validity
+    };
+
+    assert_eq!(validity("mixed"), Validity::Unknown);
+    assert_eq!(validity("none"), Validity::Valid);
+}

@@ -211,6 +211,7 @@ pub(super) fn not_exercised(all: &[&Cluster]) -> Option<NotExercised> {
         let classes = BTreeSet::from_iter(part.fault_classes);
         whole.fault_classes.retain(|class| classes.contains(class));
         whole.workloads.retain(|it| part.workloads.contains(it));
+        whole.standbys.retain(|it| part.standbys.contains(it));
 
         // The cluster with the longest lag knows best why it caused no snapshot.
         let in_both = whole.situations.iter().filter_map(|own| {

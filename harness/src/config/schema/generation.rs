@@ -7,7 +7,7 @@ use crate::config::alias::HiddenKeys;
 use ordeal_checker::check::Level;
 use ordeal_nemesis::FaultClass;
 use ordeal_workloads::WorkloadName;
-use ordeal_workloads::internal::levels_of;
+use ordeal_workloads::internal::{levels_of, meaning};
 use schemars::generate::SchemaSettings;
 use schemars::transform::{RecursiveTransform, Transform};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
@@ -72,8 +72,11 @@ pub(crate) fn or_string(table: &mut Schema) {
 pub(crate) fn with_levels(table: &mut Schema) {
     table.insert("additionalProperties".to_owned(), false.into());
     let keys = table.get_mut("properties").unwrap();
-    let levels = Vec::from_iter(Level::ALL.iter().map(|(name, _)| name));
     for workload in WorkloadName::all().filter(|it| !levels_of(*it).is_empty()) {
+        let applies = |level: Level| levels_of(workload).contains(&meaning(workload, level));
+        let levels = Level::ALL.iter().filter(|(_, level)| applies(*level));
+        let levels = Vec::from_iter(levels.map(|(name, _)| name));
+
         let description = format!("The level at which the workload `{workload}` is checked.");
         keys[workload.as_str()] = json!({ "description": description, "enum": levels });
     }
@@ -117,7 +120,8 @@ pub(crate) struct FaultReasons;
 
 inline_schema!(FaultReasons, |_| {
     let classes = variants::<FaultClass>().into_iter();
-    let keys = Value::from_iter(classes.map(|class| (class, json!({ "type": "string" }))));
+    let reason = json!({ "type": "string", "description": "The reason to omit these faults." });
+    let keys = Value::from_iter(classes.map(|class| (class, reason.clone())));
     json_schema!({ "type": "object", "properties": keys, "additionalProperties": false })
 });
 
@@ -133,14 +137,15 @@ inline_schema!(OneOrMore<T: JsonSchema>, |generator| {
 pub(crate) struct Matcher;
 
 inline_schema!(Matcher, |_| {
-    let pointers = json!({ "type": "array", "items": { "type": "string", "pattern": "^/" } });
+    let pointer = json!({ "type": "string", "pattern": "^/" });
+    let pointers = |text: &str| json!({ "type": "array", "items": pointer, "description": text });
     json_schema!({
         "type": "object",
         "properties": {
-            "status": { "type": ["integer", "string"] },
-            "body": { "type": "string" },
-            "missing": pointers,
-            "equal": pointers,
+            "status": { "type": ["integer", "string"], "description": "The response's status." },
+            "body": { "type": "string", "description": "A pattern for the response's body." },
+            "missing": pointers("The fields of a JSON body that must be absent."),
+            "equal": pointers("The fields of a JSON body that must have the same value."),
         },
         "patternProperties": { "^/": {} },
         "additionalProperties": false,

@@ -74,6 +74,8 @@ pub(crate) struct ClassCount {
 #[serde(tag = "type", rename_all = "snake_case")]
 pub(crate) enum FaultOutcome {
     NonePlanned,
+    /// The run was interrupted before its first fault.
+    NoneStarted,
     /// Every required class has at least one confirmed fault.
     Confirmed,
     /// The classes in `missing` have no confirmed fault.

@@ -8,6 +8,7 @@ use std::time::SystemTime;
 /// A valid date in the form `2027-03-01`. The order of the texts is that of the days.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
+#[cfg_attr(test, schemars(extend("pattern" = r"^\d{4}-\d{2}-\d{2}$")))]
 pub(crate) struct Date(String);
 
 impl Date {

@@ -14,6 +14,7 @@ impl Display for FaultCoverage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.outcome {
             FaultOutcome::NonePlanned => f.write_str("no faults were planned"),
+            FaultOutcome::NoneStarted => f.write_str("the run ended before its first fault"),
             FaultOutcome::Confirmed => {
                 let confirmed: usize = self.classes.values().map(|count| count.confirmed).sum();
                 let planned: usize = self.classes.values().map(|count| count.planned).sum();

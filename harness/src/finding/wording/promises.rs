@@ -54,10 +54,7 @@ impl Display for Suggestion {
                 "persistence = \"none\"",
             ),
         };
-        write!(
-            f,
-            "`guarantees.{setting}` at the top of target.toml, before any table"
-        )?;
+        write!(f, "`guarantees.{setting}` after `name` in target.toml")?;
         // A dotted key and a table of the same name cannot be in one file.
         if self.has_guarantees {
             write!(f, " (or `{setting}` in its [guarantees] table)")?;

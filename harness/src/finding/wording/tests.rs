@@ -66,6 +66,7 @@ fn fault_findings() {
     };
     for outcome in [
         FaultOutcome::NonePlanned,
+        FaultOutcome::NoneStarted,
         FaultOutcome::Confirmed,
         FaultOutcome::Unconfirmed { missing: missing() },
         FaultOutcome::Interrupted { missing: missing() },

@@ -97,6 +97,7 @@ fn faults_text(finding: &Finding) -> String {
     let total = format!("{} of {} confirmed", grouped(confirmed), grouped(due));
     match finding.validity {
         Validity::Invalid => return format!("{}; {total}", finding.details),
+        Validity::Unknown if planned == 0 => return finding.details.to_string(),
         Validity::Unknown => return format!("{total}: {}", finding.details),
         Validity::Valid => {}
     }

@@ -88,7 +88,7 @@ impl ProgramRequest {
         self
     }
 
-    /// Names the shard that an admin operation or a custom fault concerns.
+    /// Names the shard that an admin command or a custom fault concerns.
     pub(super) fn for_shard(mut self, shard: Option<&str>) -> Self {
         self.group = shard.map(str::to_owned);
         self

@@ -1,5 +1,5 @@
 //! Performs the tasks that a `target.toml` declares for a node: lifecycle commands such as `ready`,
-//! admin operations, and the steps of faults. Each is a command or a request to the client program.
+//! admin commands, and the steps of faults. Each is a command or a request to the client program.
 
 use super::description::{Action, Description, Placeholders, Site};
 use super::launch::Launch;

@@ -147,7 +147,7 @@ fn check_capabilities(
     }
 }
 
-/// Returns the key of an admin operation or a custom fault whose value is `"client"`.
+/// Returns the key of an admin command or a custom fault whose value is `"client"`.
 fn first_request_to_program(description: &Description) -> Option<String> {
     for command in Admin::examples() {
         if let (key, Some(Action::Request(_))) = description.admin.operation(&command) {

@@ -57,6 +57,7 @@ pub(crate) struct ExternalNode {
     host: Option<String>,
     /// The address from which the node's packets reach the other nodes, if it is not `address`.
     peer_ip: Option<Ipv4Addr>,
+    /// The role of the node.
     pub(super) role: Option<String>,
 }
 
@@ -65,10 +66,15 @@ pub(crate) struct ExternalNode {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 struct FaultCommands {
+    /// Runs for every node before the workload starts. A failure ends the run.
     check: Option<Vec<String>>,
+    /// Starts the fault. Exit code 75 means that it changed nothing.
     inject: Vec<String>,
+    /// Succeeds once a kill or pause has taken effect, or prints the packets that were dropped.
     confirm: Vec<String>,
+    /// Postpones the fault's expiry by `{expiry}` seconds.
     renew: Option<Vec<String>>,
+    /// Ends the fault. It must succeed if the fault is not active.
     heal: Vec<String>,
 }
 

@@ -283,7 +283,7 @@ declare_description! {
         pub(super) groups: Option<Groups>,
         /// The nodes, if they already run elsewhere.
         pub(crate) external: Option<External>,
-        /// The admin operations, such as a transfer of the leadership.
+        /// The admin commands, such as a transfer of the leadership.
         #[serde(default, skip_serializing_if = "is_default")]
         pub(crate) admin: Admin,
         /// The custom faults, by name.

@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(super) const SELECTORS: [&str; 6] =
     ["one", "minority", "majority", "leader", "followers", "all"];
 
-/// The way in which an admin operation or a step of a custom fault is performed.
+/// The way in which an admin command or a step of a custom fault is performed.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(
@@ -44,20 +44,30 @@ pub(crate) enum Recipient {
     Client,
 }
 
-/// The `[admin]` table: how each admin operation is performed on the nodes of `role`.
+/// The `[admin]` table: how each admin command is performed on the nodes of `role`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Admin {
+    /// The role that receives these commands. The default is the first.
     pub(super) role: Option<String>,
+    /// Makes `{member}` the leader.
     transfer_leader: Option<Action>,
+    /// Makes the leader give up its leadership.
     step_down: Option<Action>,
+    /// Makes a follower start an election.
     campaign: Option<Action>,
+    /// Adds `{member}` to the cluster.
     pub(super) add_member: Option<Action>,
+    /// Makes `{member}` a voter, if `add_member` adds a learner.
     promote_member: Option<Action>,
+    /// Removes `{member}` from the cluster.
     pub(super) remove_member: Option<Action>,
+    /// Makes exactly `{members}` the voters, in one change.
     change_members: Option<Action>,
+    /// Makes a node take a snapshot.
     snapshot: Option<Action>,
+    /// Makes a node discard old data.
     compact: Option<Action>,
     /// Whether the voters change only through these operations, which succeed only once the change
     /// has been applied by the recipient.
@@ -127,9 +137,13 @@ impl Admin {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct CustomFault {
+    /// Starts the fault on one node.
     inject: Action,
+    /// Succeeds once the fault has had an effect. Without it, the success of `inject` counts.
     confirm: Option<Action>,
+    /// Ends the fault.
     pub(super) heal: Option<Action>,
+    /// The role whose nodes are affected. The default is the first.
     pub(super) role: Option<String>,
     /// The nodes that generated schedules choose, such as `one` or `leader`.
     pub(super) nodes: Option<String>,

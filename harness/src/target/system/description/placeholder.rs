@@ -178,9 +178,9 @@ pub(in crate::target::system) struct Placeholders<'a> {
     pub(crate) flags: &'a [String],
     /// The members of the node's group, if they are not the initial ones.
     pub(crate) members: Option<&'a BTreeSet<Node>>,
-    /// The nodes that an admin operation concerns.
+    /// The nodes that an admin command concerns.
     pub(crate) subjects: &'a [Node],
-    /// The shard that an admin operation or a custom fault concerns.
+    /// The shard that an admin command or a custom fault concerns.
     pub(crate) shard: Option<&'a str>,
     /// The data directory and the cluster name, if a caller of the `Target` trait chose them.
     pub(crate) spec: Option<&'a NodeSpec<'a>>,
@@ -300,7 +300,7 @@ impl<'a> Placeholders<'a> {
         }
 
         let topology = &self.site.topology;
-        // Only the group that receives admin operations can change its members. In any other, the
+        // Only the group that receives admin commands can change its members. In any other, the
         // members are the initial nodes, which have the lowest numbers.
         let is_member = match self.members {
             Some(members) if topology.contains(topology.admin_group(), node) => {

@@ -51,7 +51,7 @@ pub(super) fn commands<'a>(description: &'a Description, roles: &'a [Role]) -> V
     commands
 }
 
-/// Returns the commands of all admin operations and faults.
+/// Returns the commands of all admin commands and faults.
 pub(super) fn operation_commands(description: &Description) -> Vec<KeyedArgs<'_>> {
     let mut commands = description.admin.commands();
     for (name, fault) in &description.faults {

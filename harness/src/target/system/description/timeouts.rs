@@ -19,17 +19,21 @@ const COMMAND: Duration = Duration::from_secs(30);
 const COMMAND_MAX: Duration = Duration::from_secs(24 * 3600);
 
 /// The `[timeouts]` table.
-///
-/// The fields of [`Times`] document the values.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct Timeouts {
+    /// The time from starting the nodes to the first acknowledged write. The default is 20 s.
     startup: Option<Span>,
+    /// The time from restarting a node to its first response. The default is 10 s.
     restart: Option<Span>,
+    /// The time within which the cluster replaces its leader. The default is 10 s.
     election: Option<Span>,
+    /// The timeout of one status poll. The default is 250 ms.
     status: Option<Span>,
+    /// The time from a stop signal until the node is killed. The default is 10 s.
     stop: Option<Span>,
+    /// The timeout of a lifecycle command, admin command or custom fault. The default is 30 s.
     command: Option<Span>,
 }
 

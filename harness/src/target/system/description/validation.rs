@@ -227,7 +227,7 @@ pub(super) fn check_config_paths(
 }
 
 /// Returns the additional placeholders of the command `key`, which name what it acts on: the
-/// members of an admin operation, or the details of a fault in an external cluster.
+/// members of an admin command, or the details of a fault in an external cluster.
 fn subject_placeholders(key: &str) -> &'static [&'static str] {
     match key.strip_prefix("admin.") {
         Some("change_members") => &["members"],

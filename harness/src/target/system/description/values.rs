@@ -83,6 +83,7 @@ pub(crate) enum StopSignal {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Sidecar {
+    /// The program and its arguments.
     pub(crate) command: Vec<String>,
 }
 

@@ -27,7 +27,9 @@ const SSH_OPTIONS: [&str; 6] = [
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub(super) struct Ssh {
+    /// The ssh client and its options. The default is `ssh`.
     command: Option<Vec<String>>,
+    /// Whether to run the commands on the hosts with `sudo -n`.
     #[serde(default)]
     sudo: bool,
     /// A shell command on the host that prints the id of the node's main process.
@@ -43,6 +45,7 @@ pub(super) struct Ssh {
 pub(super) struct Containers {
     /// The client of the container engine, such as `docker`.
     command: Vec<String>,
+    /// Whether to run it with `sudo -n`.
     #[serde(default)]
     sudo: bool,
 }

@@ -1,4 +1,4 @@
-//! Validates admin operations, custom faults and log patterns.
+//! Validates admin commands, custom faults and log patterns.
 
 use super::super::operations::{Admin, SELECTORS};
 use super::super::{Description, SystemError};
