@@ -19,7 +19,9 @@ macro_rules! built_in {
 const ALL: [(&str, Files); 13] = [
     built_in!("etcd": "client.py"),
     built_in!("redis": "client.py", "prepare.sh", "start.sh"),
-    built_in!("nats": "client.py", "node.sh", "restarter.py", "sync-default.conf", "sync-always.conf"),
+    built_in!(
+        "nats": "client.py", "node.sh", "restarter.py", "sync-default.conf", "sync-always.conf"
+    ),
     built_in!("postgres": "client.py", "prepare.sh", "run.sh"),
     built_in!("zookeeper": "client.py", "java.sh", "sync.sh"),
     built_in!("patroni": "client.py"),
