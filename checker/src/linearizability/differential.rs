@@ -158,10 +158,12 @@ impl<M: TestModel> Case<'_, M> {
     }
 
     fn all(&mut self) {
-        match sum::decide(self.problem, &mut meter()) {
-            Some(Answer::Order(order)) => self.order("sums", &order),
-            Some(Answer::Refuted { .. }) => self.verdict("sums", false),
-            Some(Answer::Spent { .. }) | None => {}
+        for subsets in [sum::Subsets::All, sum::Subsets::First] {
+            match sum::decide(self.problem, subsets, &mut meter()) {
+                Some(Answer::Order(order)) => self.order("sums", &order),
+                Some(Answer::Refuted { .. }) => self.verdict("sums", false),
+                Some(Answer::Spent { .. }) | None => {}
+            }
         }
         self.with_few_states();
         self.searches();

@@ -5,6 +5,7 @@
 //!     └─▶ bounds on observed writes
 //!           └─▶ impossible results
 //!                 └─▶ compact frontier ─▶ ┌ sums, of a counter                 (both)    ┐
+//!                                         │ sums, one subset per read          (valid)   │
 //!                                         │ depth-first, narrow, with jumps    (valid)   │
 //!                                         │ frontier in windows                (invalid) │ ×8 each
 //!                                         │ depth-first                        (valid)   │  round
@@ -29,7 +30,7 @@ use super::queue;
 use super::reachable::{impossible, reachable};
 use super::search::{DepthFirstSearch, Heuristics, SearchOutcome};
 use super::set;
-use super::sum;
+use super::sum::{self, Subsets};
 use super::tighten::tightened;
 use super::zone;
 
@@ -128,7 +129,8 @@ impl<'p> Portfolio<'_, 'p> {
                 jumps_max,
             };
             let decided = self
-                .sums()
+                .sums(Subsets::All)
+                .or_else(|| self.sums(Subsets::First))
                 .or_else(|| self.search(narrow))
                 .or_else(|| self.windows())
                 .or_else(|| self.search(Heuristics::default()))
@@ -177,8 +179,8 @@ impl<'p> Portfolio<'_, 'p> {
     }
 
     /// Runs the search for counters.
-    fn sums(&mut self) -> Option<Answer> {
-        self.attempt(2, |problem, _, meter| sum::decide(problem, meter))
+    fn sums(&mut self, subsets: Subsets) -> Option<Answer> {
+        self.attempt(2, |problem, _, meter| sum::decide(problem, subsets, meter))
     }
 
     fn refuted(&mut self) -> Answer {

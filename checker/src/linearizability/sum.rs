@@ -26,6 +26,8 @@
 //! - Configurations that a later read rules out. A read includes every add that precedes it, which
 //!   bounds the total of the indeterminate adds.
 //!
+//! With [`Subsets::First`], the search skips further steps, so it can only prove a history valid.
+//!
 //! Sums are exact; if the amounts could overflow, the result is undecided. An order is replayed
 //! before it is returned.
 
@@ -40,6 +42,7 @@ use super::problem::{Answer, Problem};
 use crate::indirect::SortIndirectly;
 use crate::model::CounterStep;
 use open_bounds::{OpenBounds, open_bounds};
+pub(crate) use subset_sum::Subsets;
 use subset_sum::{Amount, SubsetSum, UsedAdds};
 
 /// The maximum number of concurrent operations with known results.
@@ -48,9 +51,9 @@ const LIVE_MAX: u32 = 64;
 /// The maximum number of indeterminate operations.
 const OPEN_MAX: u32 = 60_000;
 
-/// Checks `problem` if its model is a counter. Returns `None` for other models, or if the budget is
-/// exhausted.
-pub(crate) fn decide(problem: &Problem<'_>, meter: &mut Meter) -> Option<Answer> {
+/// Checks `problem` if its model is a counter. Returns `None` for other models, if the budget is
+/// exhausted, or if only the first `subsets` were tried and led to no order.
+pub(crate) fn decide(problem: &Problem<'_>, subsets: Subsets, meter: &mut Meter) -> Option<Answer> {
     let steps = steps(problem)?;
     let slots = super::class::slots(problem);
     // Indeterminate operations never free their slots, so the slot number counts them.
@@ -64,7 +67,7 @@ pub(crate) fn decide(problem: &Problem<'_>, meter: &mut Meter) -> Option<Answer>
     if !(0..).zip(&slots).all(has_capacity) {
         return None;
     }
-    CounterFrontier::new(problem, steps, slots).run(meter)
+    CounterFrontier::new(problem, steps, slots, subsets).run(meter)
 }
 
 /// The bound on the total of all amounts and on read results, which prevents overflow.
@@ -111,6 +114,7 @@ struct CounterFrontier<'p> {
     problem: &'p Problem<'p>,
     steps: Vec<CounterStep>,
     slots: Vec<u32>,
+    subsets: Subsets,
     /// The in-flight operations that will return.
     live: Vec<u32>,
     /// The amounts of the indeterminate adds, by decreasing magnitude.
@@ -129,7 +133,12 @@ struct CounterFrontier<'p> {
 }
 
 impl<'p> CounterFrontier<'p> {
-    fn new(problem: &'p Problem<'p>, steps: Vec<CounterStep>, slots: Vec<u32>) -> Self {
+    fn new(
+        problem: &'p Problem<'p>,
+        steps: Vec<CounterStep>,
+        slots: Vec<u32>,
+        subsets: Subsets,
+    ) -> Self {
         let open = (0..problem.len()).filter(|index| problem.is_open(*index));
         let open = open.filter_map(|index| match steps[index as usize] {
             CounterStep::Add(by) if by != 0 => Some(by),
@@ -144,6 +153,7 @@ impl<'p> CounterFrontier<'p> {
             problem,
             steps,
             slots,
+            subsets,
             live: Vec::new(),
             indices: amounts.iter().copied().zip(0..).collect(),
             amounts: amounts
@@ -181,7 +191,8 @@ impl<'p> CounterFrontier<'p> {
             let before = frontier[0].node;
             frontier = self.returned(rank, index, frontier, meter)?;
             if frontier.is_empty() {
-                return Some(Answer::refuted_after(self.order(before)));
+                let is_exhaustive = self.subsets == Subsets::All;
+                return is_exhaustive.then(|| Answer::refuted_after(self.order(before)));
             }
             self.live.retain(|live| *live != index);
         }
@@ -312,16 +323,8 @@ impl<'p> CounterFrontier<'p> {
             }
         }
         for value in values {
-            let mut subset_sum = SubsetSum {
-                amounts: &self.amounts,
-                used: &from.key.used,
-                adds: &adds,
-                chosen: SmallVec::new(),
-                more: UsedAdds::from_elem(0, self.amounts.len()),
-                found: Vec::new(),
-            };
-            subset_sum.choose(0, value - from.sum, meter)?;
-            for (chosen, more) in subset_sum.found {
+            let subset_sum = SubsetSum::new(&self.amounts, &from.key.used, &adds, self.subsets);
+            for (chosen, more) in subset_sum.solve(value - from.sum, meter)? {
                 let one = self.at_read(from, &chosen, &more, value);
                 if self.fits_later_reads(rank, &one) {
                     found.push(one);
@@ -360,11 +363,14 @@ impl<'p> CounterFrontier<'p> {
 
 #[cfg(test)]
 mod tests {
+    use super::*;
     use crate::budget::Budget;
     use crate::finding::Validity;
     use crate::history::{History, HistoryBuilder, Outcome};
+    use crate::linearizability::object::Modelled;
     use crate::linearizability::{Linearizability, check};
     use crate::model::{Counter, CounterOp, CounterRet};
+    use crate::support::Random;
     use crate::support::Record;
 
     /// Returns 40 indeterminate adds of different amounts, of which every fourth took effect, and
@@ -393,6 +399,49 @@ mod tests {
 
     fn verdict(off: i64) -> Linearizability {
         check(&Counter, &history(off), &Budget::states(20_000))
+    }
+
+    /// Returns indeterminate adds of `amounts`, followed by one read for each of `sums`.
+    fn reads_of_open_adds(amounts: &[i64], sums: &[i64]) -> History<CounterOp, CounterRet> {
+        let mut builder = HistoryBuilder::new();
+        for (process, by) in (100..).zip(amounts) {
+            builder.begin(process, 0, CounterOp::Add(*by));
+        }
+        for (now, sum) in (10..).step_by(10).zip(sums) {
+            builder.begin(1, now, CounterOp::Read);
+            builder.end(1, now + 5, Outcome::Ok(CounterRet::Value(*sum)));
+        }
+        builder.finish()
+    }
+
+    /// A loss window can make every add of the counter workload indeterminate.
+    #[test]
+    fn sum_with_countless_subsets_is_valid() {
+        let mut random = Random(1);
+        for count in [48, 64, 128] {
+            for percent in [30, 70] {
+                let amounts =
+                    Vec::from_iter((0..count).map(|_| 1 + random.below(1_000_000).cast_signed()));
+                let applied = amounts.iter().filter(|_| random.below(100) < percent);
+                let history = reads_of_open_adds(&amounts, &[applied.sum()]);
+                let verdict: Linearizability = check(&Counter, &history, &Budget::default());
+                assert_eq!(verdict.validity(), Validity::Valid, "{count} {percent}");
+            }
+        }
+    }
+
+    /// The first subset for 7 has the 6 and the 1, but the second read needs the 1.
+    #[test]
+    fn wrong_first_subset_refutes_nothing() {
+        let history = reads_of_open_adds(&[6, 4, 3, 1], &[7, 8]);
+        let operations = Vec::from_iter(history.operations());
+        let object = Modelled::new(&Counter, &operations);
+        let problem = Problem::new(&object);
+        let meter = || Meter::new(Budget::default(), std::time::Instant::now());
+        let [first, all] =
+            [Subsets::First, Subsets::All].map(|it| decide(&problem, it, &mut meter()));
+        assert!(first.is_none());
+        assert!(matches!(all, Some(Answer::Order(_))));
     }
 
     #[test]
