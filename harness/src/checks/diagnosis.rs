@@ -20,7 +20,7 @@ mod register;
 mod subject;
 #[cfg(test)]
 mod tests;
-mod wrong_sum;
+pub(crate) mod wrong_sum;
 
 pub(crate) use consequence::can_explain;
 pub(crate) use early::{early_kinds, may_become};

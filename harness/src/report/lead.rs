@@ -10,7 +10,7 @@ use super::response::{Voice, key, node, response, time};
 use super::term::{Statement, term};
 use super::transaction::steps;
 use super::value::brief;
-use crate::checks::diagnosis::{Proof, Subject, illegal_result, prove, written};
+use crate::checks::diagnosis::{Proof, Subject, illegal_result, prove, written, wrong_sum};
 use crate::finding::anomaly_kind::AnomalyKind;
 use crate::finding::details;
 use ordeal_checker::finding::Anomaly;
@@ -267,8 +267,13 @@ impl<'a> Narrator<'_, 'a> {
         };
         let request = write_text(write, self.subject);
         let invoked = at(write.invoked());
+        let others = if wrong_sum::is_ambiguous(self.anomaly) {
+            " or an earlier write"
+        } else {
+            ""
+        };
         let text = format!(
-            "{} {defect}, possibly {request} from {invoked}",
+            "{} {defect}, possibly {request} from {invoked}{others}",
             the_read(read)
         );
         Claim::new(kind, &text, read, Some(write))
@@ -353,6 +358,7 @@ fn the_read(read: &Operation) -> String {
 mod tests {
     use super::*;
     use crate::report::sample::operations;
+    use crate::tests::{events_of, verdict_of};
 
     fn claim<'a>(
         kind: &str,
@@ -413,6 +419,22 @@ mod tests {
             format!("{kind}: {script}\n  => {known}\n  => {unknown}")
         });
         insta::assert_snapshot!(lines.join("\n"));
+    }
+
+    #[test]
+    fn ambiguous_sum_does_not_blame_only_the_newest_write() {
+        let script = "add 3 ok; add 3 ok; final read null 3";
+        let verdict = verdict_of("counter", &events_of(script));
+        let history = operations(script);
+        let narrator = Narrator {
+            anomaly: &verdict.durability.findings[0].anomalies[0],
+            witnesses: &Vec::from_iter(history.iter().rev()),
+            subject: &Subject::default(),
+            voice: Voice::Addressee,
+        };
+        let claim = narrator.claim(&AnomalyKind::LostWrite, Some(&history[1]), &history);
+        let sentence = claim.unwrap().statement.to_string();
+        assert!(sentence.ends_with(" or an earlier write."), "{sentence}");
     }
 
     #[test]

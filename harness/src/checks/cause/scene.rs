@@ -13,7 +13,7 @@
 //! *observer* is the operation that returned the illegal result.
 
 use super::witnesses::{Witness, Witnesses};
-use crate::checks::diagnosis::{Diagnosis, Subject, illegal_result};
+use crate::checks::diagnosis::{Diagnosis, Subject, illegal_result, wrong_sum};
 use crate::finding::anomaly_kind::AnomalyKind;
 use crate::finding::axis::Axis;
 use crate::finding::details;
@@ -187,6 +187,14 @@ impl<'a> Scene<'a> {
             scene.effect = Effect::Loss {
                 next_survivor: witnesses.next_survivor(write).unwrap_or(to),
             };
+        }
+
+        // `write` is only the newest of the writes that would account for an ambiguous sum.
+        if wrong_sum::has_unlisted_suspects(diagnosis.anomaly) {
+            scene.window.from = Time(0);
+        } else if wrong_sum::is_ambiguous(diagnosis.anomaly) {
+            let suspects = diagnosis.writes.iter().filter_map(|it| witnesses.get(*it));
+            scene.window.from = (suspects.map(|it| it.invoked)).fold(scene.window.from, Time::min);
         }
         scene
     }

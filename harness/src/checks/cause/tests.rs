@@ -107,6 +107,29 @@ fn final_reads_alone_do_not_clear_earlier_faults() {
 }
 
 #[test]
+fn window_of_a_wrong_sum_includes_every_write_that_would_account_for_it() {
+    let from = |transfers: &str, last: &str| {
+        let script = format!("{transfers} final read null {last}");
+        incident_of("bank", &script, &[]).window.map(|it| it.from)
+    };
+    let other = r#"transfer {"from":2,"to":3,"amount":1} ok;"#;
+    let equal = r#"transfer {"from":0,"to":1,"amount":4} ok;"#;
+    let rest = r#""2":99,"3":101,"4":100,"5":100,"6":100,"7":100"#;
+
+    let two = [other, equal, equal].concat();
+    assert_eq!(
+        from(&two, &format!(r#"{{"0":96,"1":104,{rest}}}"#)),
+        Some(ms(2_000))
+    );
+    // The check lists only the newest five.
+    let eight = other.to_owned() + &equal.repeat(8);
+    assert_eq!(
+        from(&eight, &format!(r#"{{"0":72,"1":128,{rest}}}"#)),
+        Some(ms(0))
+    );
+}
+
+#[test]
 fn result_without_a_proof_ends_the_window_where_the_search_failed() {
     let script = "write 1 ok; write 2 ok; cas [2,5] false; write 3 ok; final read null 3";
     let incident = incident_of("register", script, &[]);

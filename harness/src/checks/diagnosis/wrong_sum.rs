@@ -17,6 +17,33 @@ pub(super) fn kind(anomaly: &Anomaly) -> Option<AnomalyKind> {
     }
 }
 
+/// Returns true if several sets of writes would account for the wrong sum `anomaly`. The check
+/// lists the newest first.
+pub(crate) fn is_ambiguous(anomaly: &Anomaly) -> bool {
+    has_unlisted_suspects(anomaly) || candidates(anomaly).any(|it| it.sets.len() > 1)
+}
+
+/// Returns true if writes that the wrong sum `anomaly` does not list may also account for it.
+pub(crate) fn has_unlisted_suspects(anomaly: &Anomaly) -> bool {
+    candidates(anomaly).any(|it| it.has_more && !it.sets.is_empty())
+}
+
+fn candidates(anomaly: &Anomaly) -> impl Iterator<Item = Candidates> {
+    let suspects = anomaly
+        .details
+        .get()
+        .map(|facts: WithSuspects| facts.suspects);
+    match suspects {
+        Some(Suspects::Candidates {
+            missing,
+            duplicated,
+            ..
+        }) => vec![missing, duplicated],
+        Some(Suspects::Consecutive) | None => Vec::new(),
+    }
+    .into_iter()
+}
+
 /// The details of an anomaly for which the check has found suspects.
 #[derive(Deserialize)]
 struct WithSuspects {
@@ -52,6 +79,8 @@ enum Suspects {
 #[derive(Deserialize)]
 struct Candidates {
     sets: Vec<IgnoredAny>,
+    #[serde(default)]
+    has_more: bool,
 }
 
 /// A sum in the details of a wrong read, with the least value that it should have had.
