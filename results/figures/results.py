@@ -80,7 +80,7 @@ class Results:
             names = {f"`{series(it.name)}`" for it in unique.values() if self[it].commit == commit}
             text += f" {', '.join(sorted(names))} ran at {commit} instead."
         if failed := sum(key in self.errors for key in unique):
-            text += f" {failed} of {len(unique)} jobs ended with an error, and were repeated."
+            text += f" {failed} of {len(unique)} jobs ended with an error, and ran again."
         return text
 
 
