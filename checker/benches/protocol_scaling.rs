@@ -2,7 +2,7 @@
 //!
 //! `cargo bench -p ordeal-checker --bench protocol_scaling -- [SIZE]` checks each shape of input at
 //! `SIZE`, by default 10,000, and at ten times that. The exit code is 1 if the larger one takes
-//! more than twelve times as long. Times are CPU times, each the least of several runs.
+//! more than 16 times as long. Times are CPU times, each the least of several runs.
 
 #![allow(missing_docs)]
 
@@ -13,7 +13,8 @@ use ordeal_checker::protocol::Checker;
 use serde_json::{Value, json};
 
 const GROWTH: u32 = 10;
-const RATIO_MAX: f64 = 12.0;
+/// Lookups grow logarithmically, and miss more caches. Quadratic growth would give a ratio of 100.
+const RATIO_MAX: f64 = 16.0;
 const RUNS: usize = 5;
 
 /// A function that returns the events of one step, such as an election. Steps start at 1.
