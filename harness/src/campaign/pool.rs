@@ -341,16 +341,20 @@ mod tests {
         let (ready, signals) = (directory.path().join("ready"), directory.path().join("log"));
         let script =
             "trap 'echo INT >>log' INT; touch ready; until [ -e done ]; do sleep 0.01; done";
+        // After the deadline, the child is still released, and the last assertion fails.
+        let deadline = Instant::now() + Duration::from_secs(60);
         let await_file = |path: &std::path::Path| {
-            while !path.exists() {
+            while !path.exists() && Instant::now() < deadline {
                 thread::sleep(Duration::from_millis(5));
             }
         };
 
         let pool = RunPool::new(None);
         thread::scope(|scope| {
-            let mut child = Command::new("sh");
-            child.args(["-c", script]).current_dir(directory.path());
+            // A background job inherits an ignored SIGINT, which a shell cannot trap.
+            let mut child = Command::new("env");
+            child.args(["--default-signal=INT", "sh", "-c", script]);
+            child.current_dir(directory.path());
             let pool = &pool;
             scope.spawn(move || pool.run(&mut child).unwrap());
 
