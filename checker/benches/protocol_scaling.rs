@@ -1,8 +1,8 @@
 //! Measures how the cost of checking protocol events grows with terms, groups and truncations.
 //!
 //! `cargo bench -p ordeal-checker --bench protocol_scaling -- [SIZE]` checks each shape of input at
-//! `SIZE`, by default 10,000, and at ten times that. The exit code is 1 if the larger one takes
-//! more than 16 times as long. Times are CPU times, each the least of several runs.
+//! `SIZE`, by default 10,000, and at ten times that. The exit code is 1 if the ratio of the times
+//! exceeds the shape's limit. Times are CPU times, each the least of several runs.
 
 #![allow(missing_docs)]
 
@@ -13,21 +13,27 @@ use ordeal_checker::protocol::Checker;
 use serde_json::{Value, json};
 
 const GROWTH: u32 = 10;
-/// Lookups grow logarithmically, and miss more caches. Quadratic growth would give a ratio of 100.
-const RATIO_MAX: f64 = 16.0;
+const RATIO_MAX: f64 = 12.0;
+/// The limit for one huge group, whose lookups grow logarithmically and miss more caches.
+const HUGE_GROUP_RATIO_MAX: f64 = 16.0;
 const RUNS: usize = 5;
 
 /// A function that returns the events of one step, such as an election. Steps start at 1.
 type Shape = fn(u64) -> Vec<Value>;
 
-const SHAPES: [(&str, Shape); 7] = [
-    ("terms with only a leader", elections),
-    ("terms with a commit", commits),
-    ("terms after damage", excused_terms),
-    ("groups", groups),
-    ("groups, each followed by a wipe", wiped_groups),
-    ("members, each followed by a wipe", wiped_members),
-    ("truncations without a sync", truncations),
+/// Each shape, with its name and the limit of its ratio.
+const SHAPES: [(&str, Shape, f64); 7] = [
+    ("terms with only a leader", elections, RATIO_MAX),
+    ("terms with a commit", commits, RATIO_MAX),
+    ("terms after damage", excused_terms, RATIO_MAX),
+    ("groups", groups, RATIO_MAX),
+    ("groups, each followed by a wipe", wiped_groups, RATIO_MAX),
+    (
+        "members, each followed by a wipe",
+        wiped_members,
+        HUGE_GROUP_RATIO_MAX,
+    ),
+    ("truncations without a sync", truncations, RATIO_MAX),
 ];
 
 fn elections(term: u64) -> Vec<Value> {
@@ -142,7 +148,7 @@ fn main() -> ExitCode {
     let size: u64 = size.unwrap_or(10_000);
 
     let mut is_linear = true;
-    for (name, shape) in SHAPES {
+    for (name, shape, ratio_max) in SHAPES {
         let inputs = [size, size * u64::from(GROWTH)].map(|size| input(shape, size));
         let (mut small, mut large) = (Duration::MAX, Duration::MAX);
         for _ in 0..RUNS {
@@ -152,7 +158,7 @@ fn main() -> ExitCode {
 
         let ratio = large.as_secs_f64() / small.as_secs_f64();
         println!("{name:<32} {small:>10.2?} {large:>10.2?} {ratio:>6.1} times");
-        is_linear &= ratio <= RATIO_MAX;
+        is_linear &= ratio <= ratio_max;
     }
     ExitCode::from(u8::from(!is_linear))
 }
