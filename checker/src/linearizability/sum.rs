@@ -370,8 +370,7 @@ mod tests {
     use crate::linearizability::object::Modelled;
     use crate::linearizability::{Linearizability, check};
     use crate::model::{Counter, CounterOp, CounterRet};
-    use crate::support::Random;
-    use crate::support::Record;
+    use crate::support::{Random, Record};
 
     /// Returns 40 indeterminate adds of different amounts, of which every fourth took effect, and
     /// one client that alternates adds and reads. Its second-to-last read is wrong by `off`.
@@ -428,6 +427,14 @@ mod tests {
                 assert_eq!(verdict.validity(), Validity::Valid, "{count} {percent}");
             }
         }
+    }
+
+    #[test]
+    fn sum_that_no_subset_has_is_never_valid() {
+        let even_amounts = Vec::from_iter((1..=64).map(|number| 2 * (1_000 + 7_919 * number)));
+        let history = reads_of_open_adds(&even_amounts, &[10_000_001]);
+        let verdict: Linearizability = check(&Counter, &history, &Budget::states(100_000));
+        assert_ne!(verdict.validity(), Validity::Valid);
     }
 
     /// The first subset for 7 has the 6 and the 1, but the second read needs the 1.

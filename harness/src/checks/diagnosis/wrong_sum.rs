@@ -20,28 +20,29 @@ pub(super) fn kind(anomaly: &Anomaly) -> Option<AnomalyKind> {
 /// Returns true if several sets of writes would account for the wrong sum `anomaly`. The check
 /// lists the newest first.
 pub(crate) fn is_ambiguous(anomaly: &Anomaly) -> bool {
-    has_unlisted_suspects(anomaly) || candidates(anomaly).any(|it| it.sets.len() > 1)
+    has_unlisted_suspects(anomaly) || candidates(anomaly).iter().any(|it| it.sets.len() > 1)
 }
 
 /// Returns true if writes that the wrong sum `anomaly` does not list may also account for it.
 pub(crate) fn has_unlisted_suspects(anomaly: &Anomaly) -> bool {
-    candidates(anomaly).any(|it| it.has_more && !it.sets.is_empty())
+    candidates(anomaly)
+        .iter()
+        .any(|it| it.has_more && !it.sets.is_empty())
 }
 
-fn candidates(anomaly: &Anomaly) -> impl Iterator<Item = Candidates> {
-    let suspects = anomaly
-        .details
-        .get()
-        .map(|facts: WithSuspects| facts.suspects);
+/// Returns the candidates for a loss and those for a duplicate, if `anomaly` lists candidates.
+fn candidates(anomaly: &Anomaly) -> Vec<Candidates> {
+    let Some(WithSuspects { suspects }) = anomaly.details.get() else {
+        return Vec::new();
+    };
     match suspects {
-        Some(Suspects::Candidates {
+        Suspects::Candidates {
             missing,
             duplicated,
             ..
-        }) => vec![missing, duplicated],
-        Some(Suspects::Consecutive) | None => Vec::new(),
+        } => vec![missing, duplicated],
+        Suspects::Consecutive => Vec::new(),
     }
-    .into_iter()
 }
 
 /// The details of an anomaly for which the check has found suspects.
