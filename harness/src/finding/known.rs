@@ -61,7 +61,7 @@ pub(crate) struct KnownEntry {
     /// The classes of faults, one of which must be its cause, or a candidate if it has none.
     #[serde(default, deserialize_with = "one_or_more")]
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    #[cfg_attr(test, schemars(with = "schema::OneOrMore<String>"))]
+    #[cfg_attr(test, schemars(with = "schema::OneOrMore<schema::Cause>"))]
     pub(crate) cause: Vec<String>,
     /// The type of the write that was lost or duplicated, or else of the illegal result.
     #[serde(default, skip_serializing_if = "Option::is_none")]

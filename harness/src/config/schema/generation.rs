@@ -6,6 +6,7 @@
 use crate::config::alias::HiddenKeys;
 use ordeal_checker::check::Level;
 use ordeal_nemesis::FaultClass;
+use ordeal_nemesis::internal::FaultKind;
 use ordeal_workloads::WorkloadName;
 use ordeal_workloads::internal::{levels_of, meaning};
 use schemars::generate::SchemaSettings;
@@ -101,11 +102,19 @@ macro_rules! inline_schema {
     };
 }
 
-/// The name of a built-in workload.
+/// The name of a built-in workload, other than a mix.
 pub(crate) struct Workload;
 
 inline_schema!(Workload, |_| {
-    json_schema!({ "enum": Vec::from_iter(WorkloadName::all()) })
+    let single = WorkloadName::all().filter(|name| !name.is_mix());
+    json_schema!({ "enum": Vec::from_iter(single) })
+});
+
+/// A class of faults, or `none`.
+pub(crate) struct Cause;
+
+inline_schema!(Cause, |_| {
+    json_schema!({ "enum": ([variants::<FaultKind>(), vec!["none"]].concat()) })
 });
 
 /// The name of a variant of the enum `T`.

@@ -146,6 +146,7 @@ pub(crate) struct CustomFault {
     /// The role whose nodes are affected. The default is the first.
     pub(super) role: Option<String>,
     /// The nodes that generated schedules choose, such as `one` or `leader`.
+    #[cfg_attr(test, schemars(extend("enum" = SELECTORS)))]
     pub(super) nodes: Option<String>,
     /// Whether the fault may make the node exit or stop serving.
     #[serde(default, skip_serializing_if = "is_default")]
