@@ -10,6 +10,7 @@ const INTRODUCTION: &str = "\
 
 This page has the help of every command, as its flag `--help` prints it.
 `scenario` and `mutants` test ordeal itself on its bundled node, so the overview omits them.
+That node's own flags are in `ordeal node --help`.
 ";
 
 /// Appends the section of the command `path`, and those of its subcommands.
