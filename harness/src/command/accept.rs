@@ -92,23 +92,25 @@ pub(crate) fn accept(args: &AcceptArgs) -> Result<Exit, Failure> {
         // `replace` would overwrite a symbolic link, so write to the file that it points to.
         let resolved = path.canonicalize().unwrap_or_else(|_| path.clone());
         confined::replace(&resolved, file.text()).map_err(Failure::writing(path))?;
-        if old_length == 0 {
-            add_schema(&resolved)?;
-        }
         text += &closing_advice(&destination);
+        if old_length == 0 {
+            let schema = printable::path(&add_schema(&resolved)?);
+            let _ = writeln!(text, "Also commit {schema}, with which editors check it.");
+        }
     }
 
     text.insert_str(0, &narrowing_notes(&runs));
     Ok(exit_after_printing(print(&text), Exit::Valid))
 }
 
-/// Writes the schema to which the new `file` refers, unless its directory has one.
-fn add_schema(file: &Path) -> Result<(), Failure> {
+/// Writes the schema to which the new `file` refers, unless its directory has one. Returns the
+/// schema's path.
+fn add_schema(file: &Path) -> Result<PathBuf, Failure> {
     let path = file.with_file_name(KNOWN_SCHEMA.file);
-    if path.symlink_metadata().is_ok() {
-        return Ok(());
+    if path.symlink_metadata().is_err() {
+        confined::replace(&path, KNOWN_SCHEMA.text).map_err(Failure::writing(&path))?;
     }
-    confined::replace(&path, KNOWN_SCHEMA.text).map_err(Failure::writing(&path))
+    Ok(path)
 }
 
 /// Opens the runs that `args` name, with their other clusters and the runs that their campaigns

@@ -211,7 +211,8 @@ fn accepted_crash_of_an_unknown_format_hides_no_other() {
     let check = |code| stdout(&results.exits("check runs/latest --known known.toml", code));
 
     crash_after("gap at 7");
-    results.exits("accept runs/latest --reason r", 0);
+    let accepted = results.exits("accept runs/latest --reason r", 0);
+    assert_contains(&stdout(&accepted), &["known.schema.json"]);
     assert!(read(results.at("known.toml")).starts_with("#:schema ./known.schema.json\n"));
     assert!(read(results.at("known.schema.json")).contains("log_end"));
     crash_after("gap at 12");
