@@ -18,7 +18,7 @@ const GROUPS: [(&str, &str); 8] = [
         "sandbox network disk disk-capacity directories tcp-backoff",
     ),
     (
-        "Clients",
+        "Workers",
         "warm-up rate concurrency long-timeout-clients readers op-timeout",
     ),
     (

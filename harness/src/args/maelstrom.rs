@@ -41,10 +41,10 @@ pub(crate) struct MaelstromArgs {
     /// Duration of the main phase
     #[arg(long, value_name = "SECONDS", default_value = "60", value_parser = seconds)]
     pub(crate) time_limit: Duration,
-    /// Mean requests per second of all clients together. It is rounded up, to at least 1
+    /// Mean requests per second of all workers together. It is rounded up, to at least 1
     #[arg(long, value_name = "N", default_value = "5", value_parser = rate)]
     pub(crate) rate: u32,
-    /// Number of clients; the suffix n multiplies it by the number of nodes
+    /// Number of workers; the suffix n multiplies it by the number of nodes
     #[arg(long, value_name = "N", default_value = "1n", value_parser = concurrency)]
     pub(crate) concurrency: (u32, bool),
     /// Faults to inject, separated by commas: partition, pause, kill, or another nemesis from
@@ -109,7 +109,7 @@ fn concurrency(text: &str) -> Result<(u32, bool), &'static str> {
     let per_node = text.strip_suffix('n');
     let count = per_node.unwrap_or(text).parse();
     let count = count.or(Err(
-        "expected a number of clients such as 6, or per node such as 2n",
+        "expected a number of workers such as 6, or per node such as 2n",
     ))?;
     Ok((count, per_node.is_some()))
 }

@@ -56,8 +56,8 @@ pub(super) fn arrange(arg: Arg) -> Arg {
             "Workload to run: a name from `ordeal list`, the path of a workload file, or none \
              [default: a mix of all that the target supports]"
         }
-        Some("concurrency") => "Number of standard clients [default: 2 per node]",
-        Some("long-timeout-clients") => "Number of clients with six times the timeout [default: 0]",
+        Some("concurrency") => "Number of standard workers [default: 2 per node]",
+        Some("long-timeout-clients") => "Number of workers with six times the timeout [default: 0]",
         Some("rate") => "Limit on the operations per second [default: 40 per node, at most 200]",
         Some(flag) if INAPPLICABLE.split(' ').any(|name| name == flag) => return arg.hide(true),
         Some(_) => return arg,

@@ -111,22 +111,22 @@ pub(crate) struct Draft {
     /// 20m; for other nemeses 30s, plus 20s for each further group]
     #[arg(long, value_name = "DURATION", allow_hyphen_values = true)]
     pub(crate) time: Option<Span>,
-    /// Time that clients run before the first fault [default: 1s]
+    /// Time that workers run before the first fault [default: 1s]
     #[arg(long, value_name = "DURATION", allow_hyphen_values = true)]
     pub(crate) warm_up: Option<Span>,
-    /// Limit on the total request rate, in operations per second [default: 20 per standard client,
-    /// 4 per long-timeout client, 10 per reader, and more in bursts; less for a slow system]
+    /// Limit on the total request rate, in operations per second [default: 20 per standard worker,
+    /// 4 per long-timeout worker, 10 per reader, and more in bursts; less for a slow system]
     #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = count)]
     pub(crate) rate: Option<u32>,
-    /// Number of standard clients. If set, long-timeout clients and readers default to 0 [default:
+    /// Number of standard workers. If set, long-timeout workers and readers default to 0 [default:
     /// 10]
     #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = count)]
     pub(crate) concurrency: Option<u32>,
-    /// Number of additional clients with six times the request timeout [default: 5 per node]
+    /// Number of additional workers with six times the request timeout [default: 5 per node]
     #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = count)]
     #[serde(rename(serialize = "patient"))]
     pub(crate) long_timeout_clients: Option<u32>,
-    /// Number of additional clients that only read, with a quarter of the request timeout [default:
+    /// Number of additional workers that only read, with a quarter of the request timeout [default:
     /// 1 per node, or 4 for episodes, if the workload has reads]
     #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = count)]
     pub(crate) readers: Option<u32>,

@@ -58,7 +58,7 @@ impl Header<'_> {
         optional_line(f, "losses", guarantees.describe_loss_window())?;
 
         if self.plan.capabilities().has_history {
-            line(f, "clients", self.describe_workers())?;
+            line(f, "workers", self.describe_workers())?;
             line(
                 f,
                 "rate",

@@ -214,7 +214,7 @@ impl Live {
         );
         let clients = &plan.clients;
         let derived = format!(
-            "{} clients, rate {}, timeout {}",
+            "{} workers, rate {}, timeout {}",
             plan.clients.worker_count(),
             clients.rate,
             clients.op_timeout

@@ -177,7 +177,7 @@ impl Candidate {
     }
 }
 
-/// Displays the size: `2 faults, 9 steps, played 3 times, 5 clients, 5 nodes`.
+/// Displays the size: `2 faults, 9 steps, played 3 times, 5 workers, 5 nodes`.
 impl fmt::Display for Candidate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let plan = &self.plan;
@@ -195,7 +195,7 @@ impl fmt::Display for Candidate {
             let limit = if stops { "up to " } else { "" };
             parts.push(format!("played {limit}{} times", self.repeats));
         }
-        parts.push(counted(plan.clients.worker_count(), "client"));
+        parts.push(counted(plan.clients.worker_count(), "worker"));
         parts.push(counted(plan.cluster.nodes, "node"));
         f.write_str(&parts.join(", "))
     }

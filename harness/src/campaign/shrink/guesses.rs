@@ -155,7 +155,7 @@ fn only_rounds(plan: &Plan, rounds: Vec<PlayedRound>, clients: Clients, clues: &
     let label = describe(plan, &rounds);
     let label = match clients {
         Clients::Few => label,
-        Clients::All => label + ", with all clients",
+        Clients::All => label + ", with all workers",
     };
     let timing = Timing {
         repetition: length,

@@ -207,9 +207,9 @@ declare_description! {
         pub(crate) full_read_timeout: Option<Span>,
         /// The default number of workers.
         pub(crate) concurrency: Option<u32>,
-        /// The default number of clients with a long timeout.
+        /// The default number of workers with a long timeout.
         pub(crate) long_timeout_clients: Option<u32>,
-        /// The default number of clients that only read.
+        /// The default number of workers that only read.
         pub(crate) readers: Option<u32>,
         /// One shell line for each node, which starts it in the project's directory.
         pub(crate) commands: Option<Vec<String>>,
