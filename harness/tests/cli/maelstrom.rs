@@ -333,7 +333,8 @@ fn plan_of_every_challenge_can_be_read_again() {
 fn every_challenge_passes_and_fails_at_full_size() {
     for (flags, defect) in challenges() {
         let workload = flags.split(' ').nth(1).unwrap();
-        let line = format!("maelstrom test {flags} --bin NODE {workload}");
+        // This seed isolates a node. A ring leaves other paths, so it can hide a defect.
+        let line = format!("maelstrom test {flags} --seed 2 --bin NODE {workload}");
         let code = if defect == "refuse" { 3 } else { 1 };
         std::thread::scope(|scope| {
             scope.spawn(|| exits(&Results::new(), &format!("{line} {defect}"), code));
