@@ -45,6 +45,8 @@ const ATTENTION: Duration = Duration::from_millis(200);
 pub(crate) struct ClusterView {
     /// Each node's latest status, or `None` if it did not respond.
     views: Mutex<Vec<Option<Status>>>,
+    /// The reason why each node's latest poll failed, if its client gave one.
+    pub(super) status_failures: Mutex<BTreeMap<Node, Option<String>>>,
     /// The start time of each node's latest poll that got a response.
     responded_at: Mutex<Vec<Option<Instant>>>,
     /// The start time of the poll that produced each entry of `views`.

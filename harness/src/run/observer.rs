@@ -381,7 +381,10 @@ impl NodeObserver {
             self.ready_pid = Some(new_pid);
         }
 
-        let status = match self.probe.poll().await {
+        let polled = self.probe.poll().await;
+        let failure = self.probe.failure();
+        self.cluster.status_failures.lock().insert(node, failure);
+        let status = match polled {
             Ok(status) => status?,
             Err(problem) => {
                 let message = format!("the client's status of {node} is wrong: {problem}");

@@ -281,6 +281,11 @@ pub(crate) trait StatusProbe: Send {
     /// If the status is malformed.
     fn poll(&mut self) -> BoxFuture<'_, Result<Option<Status>, String>>;
 
+    /// Returns the reason why the latest poll got no status, if that is known.
+    fn failure(&self) -> Option<String> {
+        None
+    }
+
     /// Receives the network namespace of a node on this machine, in which its ports can be seen.
     fn set_namespace(&mut self, _namespace: Namespace) {}
 

@@ -249,6 +249,7 @@ impl System {
             log: self.pool.log.clone(),
             deadline,
             program: None,
+            failure: None,
         })
     }
 }

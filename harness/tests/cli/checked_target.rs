@@ -27,6 +27,7 @@ tests! {
     refused_restart_is_told_from_a_crash: Cluster(3),
     failed_start_names_its_cause: Cluster(5),
     unreachable_listener_is_named_while_the_start_continues: Cluster(8),
+    failed_start_quotes_the_failure_of_the_status: Cluster(5),
     bundled_node_passes_every_cluster_test: Cluster(8),
     faulty_clients_that_use_peers_are_detected: Cluster(8),
     false_failure_is_detected_for_every_operation: Slow("a second check of etcd"),
@@ -357,6 +358,24 @@ fn unreachable_listener_is_named_while_the_start_continues() {
         line(&text, "listens"),
         &["warning", "only on 127.0.0.1:8080"],
     );
+}
+
+fn failed_start_quotes_the_failure_of_the_status() {
+    let starter = StarterTarget::new();
+    starter.declare("ready = ['true']\ntimeouts.startup = '3s'");
+    starter.change(
+        "target.toml",
+        "protocol = 2",
+        "protocol = 2\nhas_status = true",
+    );
+    let write = "    def write(";
+    let status = "    def connect(self, request): pass\n    \
+                  def status(self, request): raise Failed('still a donor')\n";
+    starter.change("client.py", write, &format!("{status}{write}"));
+
+    let run = "run --target ./kv --nodes 1 --nemesis none --time 1s";
+    let text = stderr(&starter.0.exits(run, 70));
+    assert_contains(&text, &["status request to n1 failed: still a donor"]);
 }
 
 fn bundled_node_passes_every_cluster_test() {

@@ -28,6 +28,8 @@ pub(super) struct ProgramProbe {
     /// The running program and the network namespace in which it was started. A node gets a new
     /// namespace after a power loss, and then needs a new program.
     pub(super) program: Option<(PathBuf, Program)>,
+    /// The reason that the program gave for the failure of the latest status request.
+    pub(super) failure: Option<String>,
 }
 
 impl ProgramProbe {
@@ -67,11 +69,20 @@ impl StatusProbe for ProgramProbe {
     fn poll(&mut self) -> BoxFuture<'_, Result<Option<Status>, String>> {
         Box::pin(async move {
             let sent = SystemTime::now();
+            self.failure = None;
             match self.call(ProgramRequest::status(self.protocol)).await {
                 Some(Outcome::Ok(result)) => self.format.parse(&result, sent),
-                _ => Ok(None),
+                Some(Outcome::Fail(reason) | Outcome::Info(reason)) => {
+                    self.failure = Some(reason.0);
+                    Ok(None)
+                }
+                None => Ok(None),
             }
         })
+    }
+
+    fn failure(&self) -> Option<String> {
+        self.failure.clone()
     }
 
     fn promote_primary(&mut self) -> BoxFuture<'_, Result<u64, String>> {

@@ -196,13 +196,17 @@ impl<'r> RoleStarter<'r> {
     }
 
     fn explain_unready(&self, node: Node) -> String {
-        let failed_command = self.run.deployed.nodes.tasks.unready(node);
-        failed_command.unwrap_or_else(|| {
-            format!(
+        if let Some(failed_command) = self.run.deployed.nodes.tasks.unready(node) {
+            return failed_command;
+        }
+
+        match self.run.cluster.status_failures.lock().get(&node) {
+            Some(Some(reason)) => format!("the last status request to {node} failed: {reason}"),
+            _ => format!(
                 "{node} did not respond on its port or to status requests (with \
                  `reports_leader`, a status without `is_leader` counts as no response)"
-            )
-        })
+            ),
+        }
     }
 
     /// Runs the commands `task(0)`, `task(1)` and so on for `node`, each until it succeeds.
