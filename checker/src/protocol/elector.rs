@@ -1,6 +1,6 @@
 //! The rules for one member's term and votes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::breach::{Breach, TermRange};
 use super::claims::At;
@@ -20,7 +20,10 @@ pub(super) struct Elector {
     seq: Option<u64>,
     /// Whether the member reports its starts, at which `seq` begins again.
     has_started: bool,
+    /// The first vote of each term.
     votes: BTreeMap<Term, (String, At)>,
+    /// The terms in which the member has also reported a vote for another candidate.
+    double_votes: BTreeSet<Term>,
     /// The state with which the process started.
     recovered: Option<(HardState, At)>,
 }
@@ -94,6 +97,11 @@ impl Elector {
         Some((candidate, *at))
     }
 
+    /// Returns true if the member has reported votes for two candidates in `term`.
+    pub(super) fn has_voted_twice(&self, term: Term) -> bool {
+        self.double_votes.contains(&term)
+    }
+
     /// Returns true if the member had already decided for `candidate` in `term`.
     pub(super) fn has_granted(&self, term: Term, candidate: &str) -> bool {
         let is_recovered = (self.recovered.as_ref()).is_some_and(|(state, _)| {
@@ -109,6 +117,7 @@ impl Elector {
         if earlier == candidate {
             return None;
         }
+        self.double_votes.insert(term);
 
         let fact = Fact::SecondVote {
             term,

@@ -287,6 +287,11 @@ impl Group {
         let (candidate, at) = voter.member.elector.vote_in(term)?;
         voter.starts.get(1).filter(|restart| **restart < at.line)?;
 
+        // If it has reported both, the second was checked, and the `received` one may be that.
+        if voter.member.elector.has_voted_twice(term) {
+            return None;
+        }
+
         // An unknown name may be a second name of the same candidate.
         if *self.numbers.get(candidate)? == received.member {
             return None;

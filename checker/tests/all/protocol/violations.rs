@@ -175,6 +175,20 @@ fn older_term_is_the_cause_of_what_its_request_does() {
 }
 
 #[test]
+fn reported_double_vote_is_blamed_on_the_second_vote() {
+    let report = check(&after_first_commit(
+        "3 start term=0; 3 save term=2 vote=1; 3 vote term=2 to=1
+         3 start term=0; 3 save term=2 vote=2; 3 vote term=2 to=2; 2 got_vote term=2 peer=3",
+    ));
+    let double_votes = report.violations.iter();
+    let double_votes = Vec::from_iter(double_votes.filter(|it| it.invariant == OneVote));
+
+    assert_eq!(double_votes.len(), 1);
+    let (first, second) = (&double_votes[0].proof[0], &double_votes[0].step);
+    assert_eq!(second.line, first.line + 3);
+}
+
+#[test]
 fn groups_are_checked_separately() {
     let report = check(&events(
         "1 leader group=1 term=1; 2 leader group=2 term=1; 3 leader group=2 term=1",
