@@ -244,7 +244,7 @@ impl<'a> Crashes<'a> {
         if self.is_volatile() {
             return Ok(Survival::NotRestarted("the target persists nothing"));
         }
-        let mut groups = self.topology.groups();
+        let mut groups = restart_order(&self.topology);
         let obstacle = groups.iter().find_map(|group| self.obstacle(group));
         groups.retain(|group| self.obstacle(group).is_none());
         if let Some(reason) = obstacle.filter(|_| groups.is_empty()) {
@@ -449,6 +449,21 @@ fn no_restart(detail: String) -> InspectionResult {
     )
 }
 
+/// Returns the groups, with those that serve clients last.
+///
+/// Only an acknowledged write shows that a restart is over, and it does not show that for another
+/// group. Example: a primary still serves for a moment after its lock service has restarted, and
+/// then steps down in the middle of the next test.
+fn restart_order(topology: &Topology) -> Vec<&str> {
+    let serves_clients = |group: &&str| {
+        let mut roles = topology.roles.iter();
+        roles.any(|role| role.group == *group && role.serves_clients)
+    };
+    let mut groups = topology.groups();
+    groups.sort_by_key(serves_clients);
+    groups
+}
+
 /// Returns the running nodes that the cluster needs while `down` are not running.
 fn needed_nodes(topology: &Topology, down: &[Node]) -> Vec<Node> {
     let is_needed = |node: &Node| {
@@ -483,6 +498,19 @@ mod tests {
 
     fn nodes(numbers: &[u16]) -> Vec<Node> {
         numbers.iter().copied().map(Node).collect()
+    }
+
+    #[test]
+    fn group_that_serves_clients_restarts_last() {
+        let mut topology = Topology::uniform(3);
+        for name in ["locks", "storage"] {
+            let mut role = topology.roles[0].clone();
+            role.name = name.to_owned();
+            role.group = name.to_owned();
+            role.serves_clients = false;
+            topology.roles.push(role);
+        }
+        assert_eq!(restart_order(&topology), ["locks", "storage", "node"]);
     }
 
     #[test]
