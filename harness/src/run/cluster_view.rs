@@ -45,8 +45,8 @@ const ATTENTION: Duration = Duration::from_millis(200);
 pub(crate) struct ClusterView {
     /// Each node's latest status, or `None` if it did not respond.
     views: Mutex<Vec<Option<Status>>>,
-    /// The reason why each node's latest poll failed, if its client gave one.
-    pub(super) status_failures: Mutex<BTreeMap<Node, Option<String>>>,
+    /// The latest reason that a client gave for a failed poll, since the node's last status.
+    pub(super) status_failures: Mutex<BTreeMap<Node, String>>,
     /// The start time of each node's latest poll that got a response.
     responded_at: Mutex<Vec<Option<Instant>>>,
     /// The start time of the poll that produced each entry of `views`.
@@ -255,6 +255,14 @@ impl ClusterView {
     /// Returns the latest status of `node`, or `None` if it did not respond.
     pub(super) fn view(&self, node: Node) -> Option<NodeReport> {
         self.status(node).map(|status| status.report)
+    }
+
+    /// Returns `problem`, followed by the reason why the polls of `node` fail, if that is known.
+    pub(super) fn with_status_failure(&self, problem: &str, node: Node) -> String {
+        match self.status_failures.lock().get(&node) {
+            Some(reason) => format!("{problem}; a status request to {node} failed: {reason}"),
+            None => problem.to_owned(),
+        }
     }
 
     /// Returns the latest status of `node` with all its fields.

@@ -382,8 +382,9 @@ impl NodeObserver {
         }
 
         let polled = self.probe.poll().await;
-        let failure = self.probe.failure();
-        self.cluster.status_failures.lock().insert(node, failure);
+        if let Some(failure) = self.probe.failure() {
+            self.cluster.status_failures.lock().insert(node, failure);
+        }
         let status = match polled {
             Ok(status) => status?,
             Err(problem) => {
@@ -392,6 +393,8 @@ impl NodeObserver {
                 return None;
             }
         };
+
+        self.cluster.status_failures.lock().remove(&node);
 
         let digest = status.report.applied.zip(status.digest.clone());
         if digest != self.last_digest

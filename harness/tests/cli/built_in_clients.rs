@@ -9,6 +9,7 @@ tests! {
     leader_is_found_without_a_status_request: Cluster(30),
     violation_names_the_wrong_fail_rule: Cluster(6),
     check_explains_rules_that_do_not_fit: Cluster(10),
+    failed_start_quotes_the_response_to_the_status: Cluster(10),
     etcd_is_tested_over_grpc: Server(50),
     redis_is_learned_over_resp: Server(10),
     unknown_port_is_reported_with_the_real_ones: Cluster(4),
@@ -152,6 +153,17 @@ fn check_explains_rules_that_do_not_fit() {
         printed.contains("client.line.write matches `STORED`"),
         "{printed}"
     );
+}
+
+fn failed_start_quotes_the_response_to_the_status() {
+    let status = "status = { request = 'GET role', ok.body = 'V', is_leader.body = 'VALUE 1' }";
+    let results = single_node("NIL", "JOINING", status);
+    edit(&results.at("kv/target.toml"), "'3s'", "'8s'");
+
+    let run = "run --target ./kv --results . --nemesis none --time 1s";
+    let printed = transcript(&results.exits(run, 70));
+    let reason = "a status request to n1 failed: the response was `JOINING`";
+    assert!(printed.contains(reason), "{printed}");
 }
 
 fn etcd_is_tested_over_grpc() {

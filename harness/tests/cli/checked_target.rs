@@ -27,7 +27,7 @@ tests! {
     refused_restart_is_told_from_a_crash: Cluster(3),
     failed_start_names_its_cause: Cluster(5),
     unreachable_listener_is_named_while_the_start_continues: Cluster(8),
-    failed_start_quotes_the_failure_of_the_status: Cluster(5),
+    failed_start_quotes_the_failure_of_the_status: Cluster(10),
     bundled_node_passes_every_cluster_test: Cluster(8),
     faulty_clients_that_use_peers_are_detected: Cluster(8),
     false_failure_is_detected_for_every_operation: Slow("a second check of etcd"),
@@ -362,7 +362,7 @@ fn unreachable_listener_is_named_while_the_start_continues() {
 
 fn failed_start_quotes_the_failure_of_the_status() {
     let starter = StarterTarget::new();
-    starter.declare("ready = ['true']\ntimeouts.startup = '3s'");
+    starter.declare("ready = ['true']\ntimeouts.startup = '8s'");
     starter.change(
         "target.toml",
         "protocol = 2",

@@ -124,12 +124,13 @@ impl<'r> Startup<'r> {
         if system.is_some_and(|system| system.client.built_in().is_some()) {
             let [write, _] = self.run.setting.workload.probes(probers.numbers().next());
             let outcome = probers.session(0).invoke(&write, RunPhase::WarmUp).await?;
-            return Ok(match outcome {
+            let problem = match outcome {
                 Outcome::Ok(_) => format!("{NO_LEADER}, although n1 acknowledged a write"),
                 Outcome::Fail(error) | Outcome::Info(error) => {
                     format!("no leader was found, and {write} failed on n1: {}", error.0)
                 }
-            });
+            };
+            return Ok(cluster.with_status_failure(&problem, Node(1)));
         }
         if !plan.capabilities().has_client_programs {
             return Ok(NO_LEADER.to_owned());
@@ -145,6 +146,7 @@ impl<'r> Startup<'r> {
             }
             _ => NO_LEADER,
         };
+        let reason = cluster.with_status_failure(reason, Node(1));
         Ok(format!("{reason}; the client's stderr is in clients.log"))
     }
 
@@ -169,9 +171,10 @@ impl<'r> Startup<'r> {
         let cluster = &self.run.cluster;
         let mut nodes = Node::first(self.run.plan.cluster.nodes);
         if let Some(silent) = nodes.find(|node| cluster.view(*node).is_none()) {
+            let problem = format!("{silent} did not respond on its port or to status requests");
             return Some(format!(
-                "{silent} did not respond on its port or to status requests; if the client does \
-                 not work yet, remove [client] and `workloads`"
+                "{}; if the client does not work yet, remove [client] and `workloads`",
+                cluster.with_status_failure(&problem, silent)
             ));
         }
 

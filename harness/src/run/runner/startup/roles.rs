@@ -200,13 +200,11 @@ impl<'r> RoleStarter<'r> {
             return failed_command;
         }
 
-        match self.run.cluster.status_failures.lock().get(&node) {
-            Some(Some(reason)) => format!("the last status request to {node} failed: {reason}"),
-            _ => format!(
-                "{node} did not respond on its port or to status requests (with \
-                 `reports_leader`, a status without `is_leader` counts as no response)"
-            ),
-        }
+        let problem = format!(
+            "{node} did not respond on its port or to status requests (with `reports_leader`, a \
+             status without `is_leader` counts as no response)"
+        );
+        self.run.cluster.with_status_failure(&problem, node)
     }
 
     /// Runs the commands `task(0)`, `task(1)` and so on for `node`, each until it succeeds.

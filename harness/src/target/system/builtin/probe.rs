@@ -37,6 +37,8 @@ pub(crate) struct BuiltInProbe {
     namespace: Option<Namespace>,
     /// The most recent write, which continues between polls, and the time at which it began.
     write: Option<(Instant, AbortOnDropHandle<()>)>,
+    /// The reason why the latest status request failed.
+    failure: Option<String>,
 }
 
 impl BuiltInProbe {
@@ -50,6 +52,7 @@ impl BuiltInProbe {
             timeout,
             namespace: None,
             write: None,
+            failure: None,
         }
     }
 
@@ -105,10 +108,17 @@ impl BuiltInProbe {
         let route = (self.node, &mut self.connection);
         let arguments = Arguments::default();
         let sent = service.send(route, status, &arguments, self.timeout);
-        let response = sent.await.ok()?;
+        let result = sent.await;
+        self.failure = result.as_ref().err().map(ToString::to_string);
+        let response = result.ok()?;
+
         let leads = fits(status.is_leader.as_ref(), &response);
+        if !leads && !is_success(status, &response) {
+            self.failure = Some(format!("the response was {response}"));
+            return None;
+        }
         let term = status.term.as_ref().and_then(|at| at.select(&response));
-        (leads || is_success(status, &response)).then(|| NodeReport {
+        Some(NodeReport {
             leads,
             term: term.and_then(|term| term.parse().ok()).unwrap_or(0),
             ..up
@@ -160,6 +170,10 @@ impl BuiltInProbe {
 impl StatusProbe for BuiltInProbe {
     fn poll(&mut self) -> BoxFuture<'_, Result<Option<Status>, String>> {
         Box::pin(async move { Ok(self.report().await.map(Status::from)) })
+    }
+
+    fn failure(&self) -> Option<String> {
+        self.failure.clone()
     }
 
     fn set_namespace(&mut self, namespace: Namespace) {
