@@ -230,7 +230,11 @@ impl Recovery {
             overload,
         };
         let mut finding = Check::Recovery.finding(validity, &facts);
-        let failed = self.nodes_with(Promptness::is_violation);
+        let mut failed = self.nodes_with(Promptness::is_violation);
+        // A silent node may just have been removed, so one that responds explains more.
+        if matches!(facts.outcome, RecoveryOutcome::MembersInDoubt { .. }) {
+            failed.sort_by_key(|node| !self.has_status(*node));
+        }
         finding.anomalies = failed.iter().map(|node| self.anomaly(*node)).collect();
 
         let per_node = |time: fn(&NodeRecovery) -> Option<Duration>| {
@@ -246,6 +250,13 @@ impl Recovery {
             ("served_after_ms".into(), per_node(|node| node.served_after)),
         ]);
         finding
+    }
+
+    /// Returns true if `node` responded to its last status poll, although it did not recover.
+    fn has_status(&self, node: Node) -> bool {
+        let diagnosis = self.diagnoses.get(usize::from(node.0) - 1);
+        let status = diagnosis.and_then(|diagnosis| diagnosis.status.as_ref());
+        status.is_some_and(|status| status.role.is_some())
     }
 
     fn nodes_with(&self, predicate: fn(Promptness) -> bool) -> Vec<Node> {
@@ -331,6 +342,31 @@ mod tests {
             assert_eq!(anomaly.details["type"], tag);
             assert_eq!(anomaly.details["served_after_ms"], ms);
         }
+    }
+
+    #[test]
+    fn node_that_may_have_been_removed_is_listed_last() {
+        use crate::finding::facts::{MemberDoubt, NodeReport};
+        let diagnosis = |role: Option<&str>| NodeDiagnosis {
+            status: Some(NodeReport {
+                role: role.map(str::to_owned),
+                term: None,
+                applied: None,
+                last: None,
+                behind: None,
+            }),
+            ..NodeDiagnosis::default()
+        };
+        let mut recovery = recovery(&[(0, Promptness::Never); 2]);
+        recovery.diagnoses = vec![diagnosis(None), diagnosis(Some("candidate"))];
+        assert_eq!(finding_of(&recovery).anomalies[0].nodes, ["n1"]);
+
+        let in_doubt = RecoveryOutcome::MembersInDoubt {
+            failed: vec![Node(1), Node(2)],
+            members: MemberDoubt::Unreadable,
+        };
+        let finding = recovery.finding(Validity::Unknown, in_doubt, None);
+        assert_eq!(finding.anomalies[0].nodes, ["n2"]);
     }
 
     #[test]
