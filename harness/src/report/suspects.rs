@@ -120,6 +120,12 @@ impl Suspects {
                      succeeded.",
                     named(fault)
                 );
+            } else if let Some(began) = fault.began.filter(|_| fault.start() > Some(window.to)) {
+                active.push(format!(
+                    "{} being injected since {}",
+                    fault.label(),
+                    at(began)
+                ));
             } else if let Some(end) = fault.end().filter(|end| *end < window.to) {
                 let list = if end < window.from {
                     &mut ended

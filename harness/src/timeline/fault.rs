@@ -122,6 +122,15 @@ impl Fault {
         })
     }
 
+    /// Returns [`Fault::active`] with the time of the injection, in which it may already have
+    /// acted. A leadership transfer, for example, does all its work before it is confirmed.
+    pub(crate) fn acting(&self) -> Option<Interval> {
+        let active = self.active()?;
+        // A fault with a trigger spends that time waiting for it.
+        let began = self.began.filter(|_| self.as_injected.trigger.is_none());
+        Some(began.map_or(active, |began| active.joined(Interval::at(began))))
+    }
+
     /// Returns true if some process of `node` met the fault.
     pub(crate) fn has_exposed(&self, node: Node) -> bool {
         self.exposed.iter().any(|process| process.node == node)
@@ -254,6 +263,17 @@ mod tests {
         assert!(missed.may_have_disturbed());
         missed.held = None;
         assert!(!missed.may_have_disturbed());
+    }
+
+    #[test]
+    fn fault_acts_during_its_injection_unless_it_awaits_a_trigger() {
+        let slow = |notation| Fault {
+            began: Some(Time(1)),
+            ..Fault::sample(notation, "n1", Time(4), Time(5))
+        };
+        let until_heal = |start| Some(Interval::new(Time(start), Time(5)));
+        assert_eq!(slow("kill n1").acting(), until_heal(1));
+        assert_eq!(slow("kill n1 at new-point").acting(), until_heal(4));
     }
 
     #[test]

@@ -27,7 +27,7 @@ const NEAREST_MAX: usize = 3;
 pub(super) fn candidates(window: Interval, faults: &[Fault], witnesses: &Witnesses) -> Vec<u32> {
     let mut ids = Vec::new();
     for fault in faults.iter().filter(|fault| fault.may_have_disturbed()) {
-        let Some(mut in_effect) = fault.active() else {
+        let Some(mut in_effect) = fault.acting() else {
             continue;
         };
         // A fault outlasts its heal: a restarted node first replays its log, for example. It is in
@@ -61,7 +61,7 @@ pub(super) fn nearest(
 ) -> Vec<u32> {
     // Among the faults that were active during `focus`, the latest comes first.
     let by_distance = |fault: &&Fault| {
-        let distance = fault.active().map(|active| active.distance_to(focus));
+        let distance = fault.acting().map(|acting| acting.distance_to(focus));
         (distance, Reverse(fault.start()))
     };
     let mut listed = candidates.to_vec();
