@@ -53,6 +53,8 @@ pub(crate) struct Recovery {
     pub(crate) unhealed: Option<Unhealed>,
     /// What is known about each node's failure to serve, starting with n1.
     pub(crate) diagnoses: Vec<NodeDiagnosis>,
+    /// The nodes whose processes had exited by the end of the probe.
+    pub(crate) down: Vec<Node>,
 }
 
 /// The recovery of one node. Times are measured from the last heal.
@@ -101,9 +103,13 @@ impl<'a> RecoveryObserver<'a> {
         let probe = Interval::new(timeline.phases.last_heal, timeline.phases.recovered);
         let backoffs = timeline.faults.iter().filter_map(|it| it.tcp_backoff);
 
+        let statuses = timeline.recovery.statuses.iter();
+        let down = statuses.filter(|(_, status)| status.has_exited);
+
         let from_history = self.recovery.finish(served).probed_for(probe.length());
         let mut recovery = Recovery {
             diagnoses: Vec::from_iter(served.keys().map(|node| self.diagnosis.diagnose(*node))),
+            down: down.map(|(node, _)| *node).collect(),
             backoff_ms: backoffs.max().map(millis),
             unhealed: timeline.recovery.unhealed.clone(),
             ..from_history
@@ -231,9 +237,9 @@ impl Recovery {
         };
         let mut finding = Check::Recovery.finding(validity, &facts);
         let mut failed = self.nodes_with(Promptness::is_violation);
-        // A silent node may just have been removed, so one that responds explains more.
+        // A node that is down may just have been removed, so one that runs explains more.
         if matches!(facts.outcome, RecoveryOutcome::MembersInDoubt { .. }) {
-            failed.sort_by_key(|node| !self.has_status(*node));
+            failed.sort_by_key(|node| self.down.contains(node));
         }
         finding.anomalies = failed.iter().map(|node| self.anomaly(*node)).collect();
 
@@ -250,13 +256,6 @@ impl Recovery {
             ("served_after_ms".into(), per_node(|node| node.served_after)),
         ]);
         finding
-    }
-
-    /// Returns true if `node` responded to its last status poll, although it did not recover.
-    fn has_status(&self, node: Node) -> bool {
-        let diagnosis = self.diagnoses.get(usize::from(node.0) - 1);
-        let status = diagnosis.and_then(|diagnosis| diagnosis.status.as_ref());
-        status.is_some_and(|status| status.role.is_some())
     }
 
     fn nodes_with(&self, predicate: fn(Promptness) -> bool) -> Vec<Node> {
@@ -283,6 +282,7 @@ impl Recovery {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::finding::facts::MemberDoubt;
 
     const BOUND: Duration = Duration::from_secs(15);
 
@@ -346,19 +346,8 @@ mod tests {
 
     #[test]
     fn node_that_may_have_been_removed_is_listed_last() {
-        use crate::finding::facts::{MemberDoubt, NodeReport};
-        let diagnosis = |role: Option<&str>| NodeDiagnosis {
-            status: Some(NodeReport {
-                role: role.map(str::to_owned),
-                term: None,
-                applied: None,
-                last: None,
-                behind: None,
-            }),
-            ..NodeDiagnosis::default()
-        };
         let mut recovery = recovery(&[(0, Promptness::Never); 2]);
-        recovery.diagnoses = vec![diagnosis(None), diagnosis(Some("candidate"))];
+        recovery.down = vec![Node(1)];
         assert_eq!(finding_of(&recovery).anomalies[0].nodes, ["n1"]);
 
         let in_doubt = RecoveryOutcome::MembersInDoubt {
