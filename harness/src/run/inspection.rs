@@ -42,6 +42,7 @@ use crashes::{Crashes, FAILOVER, Setback};
 use examples::Examples;
 use ordeal_checker::render::counted;
 use ordeal_nemesis::Node;
+use ordeal_nemesis::internal::ScheduledFault;
 use outlook::Observations;
 use requests::Marker;
 use result::Report;
@@ -50,6 +51,7 @@ use staleness::{READS, StaleRead};
 use std::time::{Duration, SystemTime};
 use storage::{Storage, Survival};
 use subject::Subject;
+use tokio::time::{Instant, sleep_until};
 
 /// The longest time for which the test of broken connections lets a node catch up before a read.
 const READ_DELAY_MAX: Duration = Duration::from_secs(1);
@@ -96,7 +98,8 @@ pub(crate) async fn inspect(
 
     // These faults exercise the commands that the target declares; see `schedule_declared`.
     if data.is_served && !plan.faults.scheduled().is_empty() {
-        test_declared(&mut runner, &plan, report).await?;
+        let election = setting.parts.target.times().elect;
+        test_declared(&mut runner, &plan, election, report).await?;
     }
 
     let subject = Subject::new(&plan, setting, runner.deployed(), runner.deadline_clock());
@@ -114,17 +117,28 @@ pub(crate) async fn inspect(
     Ok(default_run.map(|run| Outlook::of(run, seen)))
 }
 
-/// Injects the faults of `plan`, and reports each.
+/// Injects the faults of `plan` into a cluster that has just restarted, and reports each.
+///
+/// Such a cluster can acknowledge writes while it still elects the leader of its metadata, for
+/// example. So a failure counts only once the time for an `election` has passed.
 async fn test_declared(
     runner: &mut Runner<'_>,
     plan: &Plan,
+    election: Duration,
     report: Report<'_>,
 ) -> Result<(), RunError> {
+    let restarted = Instant::now();
     runner.await_members().await?;
+
     for planned in declared::one_at_a_time(plan.faults.scheduled()) {
-        let fault = runner.inject_alone(planned).await?;
-        runner.deployed().nodes.tasks.error.check()?;
-        report(declared::result(&fault));
+        let clock = runner.deadline_clock();
+        let is_settled = clock.is_overdue(restarted, election);
+        let mut result = test_fault(runner, planned.clone()).await?;
+        if result.grade == Grade::Wrong && !is_settled {
+            sleep_until(restarted + clock.stretch(election)).await;
+            result = test_fault(runner, planned).await?;
+        }
+        report(result);
     }
 
     // Wait until all nodes serve again, so that the last one to be restarted has written the
@@ -133,6 +147,15 @@ async fn test_declared(
         runner.await_members().await?;
     }
     Ok(())
+}
+
+async fn test_fault(
+    runner: &Runner<'_>,
+    planned: ScheduledFault,
+) -> Result<InspectionResult, RunError> {
+    let fault = runner.inject_alone(planned).await?;
+    runner.deployed().nodes.tasks.error.check()?;
+    Ok(declared::result(&fault))
 }
 
 /// Tests that the `data` is on the faulty disks. This comes last, because it may erase them.

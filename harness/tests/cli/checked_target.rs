@@ -25,6 +25,7 @@ tests! {
     log_outside_the_disk_is_harmless: Cluster(3),
     target_that_declares_no_persistence_is_not_restarted: Cluster(5),
     refused_restart_is_told_from_a_crash: Cluster(3),
+    declared_command_must_work_once_the_restart_has_settled: Cluster(20),
     failed_start_names_its_cause: Cluster(5),
     unreachable_listener_is_named_while_the_start_continues: Cluster(8),
     failed_start_quotes_the_failure_of_the_status: Cluster(10),
@@ -358,6 +359,33 @@ fn unreachable_listener_is_named_while_the_start_continues() {
         line(&text, "listens"),
         &["warning", "only on 127.0.0.1:8080"],
     );
+}
+
+/// Checks a target whose custom fault times out during its first `seconds`. Returns its mark.
+fn check_fault_that_times_out(seconds: u32, code: i32) -> String {
+    let starter = StarterTarget::new();
+    starter.declare("timeouts.election = '7s'\nfaults.reshard.inject = 'client'");
+    let write = "    def write(";
+    let inject = format!(
+        r#"    attempts = []
+
+    def inject(self, request):
+        import time
+        self.attempts.append(time.monotonic())
+        if self.attempts[-1] - self.attempts[0] < {seconds}:
+            raise Indeterminate("timed out")
+
+"#
+    );
+    starter.change("client.py", write, &format!("{inject}{write}"));
+
+    let text = starter.checked(&["--nodes", "1"], code);
+    result(&text, "custom reshard one").0.to_owned()
+}
+
+fn declared_command_must_work_once_the_restart_has_settled() {
+    assert_eq!(check_fault_that_times_out(3, 0), "ok");
+    assert_eq!(check_fault_that_times_out(3600, 1), "WRONG");
 }
 
 fn failed_start_quotes_the_failure_of_the_status() {
