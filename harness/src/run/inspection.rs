@@ -42,7 +42,6 @@ use crashes::{Crashes, FAILOVER, Setback};
 use examples::Examples;
 use ordeal_checker::render::counted;
 use ordeal_nemesis::Node;
-use ordeal_nemesis::internal::ScheduledFault;
 use outlook::Observations;
 use requests::Marker;
 use result::Report;
@@ -51,7 +50,7 @@ use staleness::{READS, StaleRead};
 use std::time::{Duration, SystemTime};
 use storage::{Storage, Survival};
 use subject::Subject;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::sleep;
 
 /// The longest time for which the test of broken connections lets a node catch up before a read.
 const READ_DELAY_MAX: Duration = Duration::from_secs(1);
@@ -120,25 +119,20 @@ pub(crate) async fn inspect(
 /// Injects the faults of `plan` into a cluster that has just restarted, and reports each.
 ///
 /// Such a cluster can acknowledge writes while it still elects the leader of its metadata, for
-/// example. So a failure counts only once the time for an `election` has passed.
+/// example. So the first fault waits until the time for an `election` has passed.
 async fn test_declared(
     runner: &mut Runner<'_>,
     plan: &Plan,
     election: Duration,
     report: Report<'_>,
 ) -> Result<(), RunError> {
-    let restarted = Instant::now();
+    sleep(runner.deadline_clock().stretch(election)).await;
     runner.await_members().await?;
 
     for planned in declared::one_at_a_time(plan.faults.scheduled()) {
-        let clock = runner.deadline_clock();
-        let is_settled = clock.is_overdue(restarted, election);
-        let mut result = test_fault(runner, planned.clone()).await?;
-        if result.grade == Grade::Wrong && !is_settled {
-            sleep_until(restarted + clock.stretch(election)).await;
-            result = test_fault(runner, planned).await?;
-        }
-        report(result);
+        let fault = runner.inject_alone(planned).await?;
+        runner.deployed().nodes.tasks.error.check()?;
+        report(declared::result(&fault));
     }
 
     // Wait until all nodes serve again, so that the last one to be restarted has written the
@@ -147,15 +141,6 @@ async fn test_declared(
         runner.await_members().await?;
     }
     Ok(())
-}
-
-async fn test_fault(
-    runner: &Runner<'_>,
-    planned: ScheduledFault,
-) -> Result<InspectionResult, RunError> {
-    let fault = runner.inject_alone(planned).await?;
-    runner.deployed().nodes.tasks.error.check()?;
-    Ok(declared::result(&fault))
 }
 
 /// Tests that the `data` is on the faulty disks. This comes last, because it may erase them.

@@ -25,7 +25,8 @@ tests! {
     log_outside_the_disk_is_harmless: Cluster(3),
     target_that_declares_no_persistence_is_not_restarted: Cluster(5),
     refused_restart_is_told_from_a_crash: Cluster(3),
-    declared_command_must_work_once_the_restart_has_settled: Cluster(20),
+    declared_command_waits_until_the_restart_has_settled: Cluster(8),
+    declared_command_gets_one_attempt: Cluster(4),
     failed_start_names_its_cause: Cluster(5),
     unreachable_listener_is_named_while_the_start_continues: Cluster(8),
     failed_start_quotes_the_failure_of_the_status: Cluster(10),
@@ -361,18 +362,29 @@ fn unreachable_listener_is_named_while_the_start_continues() {
     );
 }
 
-/// Checks a target whose custom fault times out during its first `seconds`. Returns its mark.
-fn check_fault_that_times_out(seconds: u32, code: i32) -> String {
+/// Checks a target whose custom fault times out if the Python `condition` holds. Returns its mark.
+///
+/// The condition can use the node's `uptime` in seconds, and the number of the `attempt`.
+fn check_fault_that_times_out_if(condition: &str, election: &str, code: i32) -> String {
     let starter = StarterTarget::new();
-    starter.declare("timeouts.election = '7s'\nfaults.reshard.inject = 'client'");
+    starter.declare(&format!(
+        "timeouts.election = '{election}'\nfaults.reshard.inject = 'client'"
+    ));
+
+    let started = starter.path().join("started");
+    let role = "is_primary = me == 1\n";
+    let record_start = format!("{role}open({started:?}, 'w').close()\n");
+    starter.change("server.py", role, &record_start);
+
     let write = "    def write(";
     let inject = format!(
         r#"    attempts = []
 
     def inject(self, request):
-        import time
-        self.attempts.append(time.monotonic())
-        if self.attempts[-1] - self.attempts[0] < {seconds}:
+        import os, time
+        self.attempts.append(request)
+        attempt, uptime = len(self.attempts), time.time() - os.path.getmtime({started:?})
+        if {condition}:
             raise Indeterminate("timed out")
 
 "#
@@ -383,9 +395,13 @@ fn check_fault_that_times_out(seconds: u32, code: i32) -> String {
     result(&text, "custom reshard one").0.to_owned()
 }
 
-fn declared_command_must_work_once_the_restart_has_settled() {
-    assert_eq!(check_fault_that_times_out(3, 0), "ok");
-    assert_eq!(check_fault_that_times_out(3600, 1), "WRONG");
+fn declared_command_waits_until_the_restart_has_settled() {
+    assert_eq!(check_fault_that_times_out_if("uptime < 4", "5s", 0), "ok");
+}
+
+fn declared_command_gets_one_attempt() {
+    let mark = check_fault_that_times_out_if("attempt == 1", "1s", 1);
+    assert_eq!(mark, "WRONG");
 }
 
 fn failed_start_quotes_the_failure_of_the_status() {
