@@ -158,6 +158,19 @@ fn story_says_only_what_is_known_of_the_cause() {
 }
 
 #[test]
+fn story_names_a_fault_that_was_still_being_injected() {
+    let script = "write 1 ok; write 2 ok; read null 1; final read null 2";
+    let mut sample = run("register", script);
+    let mut slow = fault("kill n2", 3_500, 3_600);
+    slow.began = Some(Time(2_500 * MS));
+    sample.faults = vec![slow];
+
+    let story = story(&sample);
+    let expected = "Faults at that time: kill n2 being injected since 2.500 s.";
+    assert!(story.contains(expected), "{story}");
+}
+
+#[test]
 fn sentence_sequence_and_figures_have_the_same_operations() {
     let script = "write 1 ok; cas [5,6] false; write 2 ok; cas [1,7] false; read null 2;
         read null 1; final read null 2";
