@@ -247,7 +247,7 @@ fn after_start_is_repeated_and_follows_every_start() {
     // Every second attempt fails, and all do until a client has written to the secrets.
     let keys = r#"
         port = 8080
-        workdir = "{data}/work"
+        workdir = "{data}/current"
         command = ["python3", "{dir}/server.py", "{port}", "here"]
         after_start = '''
             test -e {secrets}/client && cd "$ORDEAL_SECRETS" || exit 1
@@ -261,7 +261,7 @@ fn after_start_is_repeated_and_follows_every_start() {
 
     let log = results.read("nodes/n1/after_start.log");
     assert_eq!(log.matches(r#"joined {"id": 1}"#).count(), 2, "{log}");
-    assert_eq!(results.read("nodes/n1/data/work/here"), "xx");
+    assert_eq!(results.read("nodes/n1/data/current/here"), "xx");
     assert!(!results.latest("secrets").exists());
 }
 
