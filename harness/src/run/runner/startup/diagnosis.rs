@@ -30,8 +30,8 @@ pub(super) enum Cause {
     MissingPeer { node: Node, port: u16 },
     /// The cluster has this number of nodes, which may be fewer than the system expects.
     FewNodes(u16),
-    /// The node listens on no TCP port.
-    NoListener(Node),
+    /// The node listens on no TCP port, apart from the further ports of its role.
+    NoListener { node: Node, declared: u16 },
 }
 
 impl fmt::Display for Cause {
@@ -66,10 +66,10 @@ impl fmt::Display for Cause {
                  `--nodes {USUAL_NODES}`, or set `min_nodes = {USUAL_NODES}`",
                 counted(nodes, "node")
             ),
-            Cause::NoListener(node) => write!(
+            Cause::NoListener { node, declared } => write!(
                 f,
-                "{node} listens on no TCP port; if it waits for more nodes, set `min_nodes`, and \
-                 if it is just slow, raise `timeouts.startup`"
+                "{node} does not listen on port {declared}; if it waits for more nodes, set \
+                 `min_nodes`, and if it is just slow, raise `timeouts.startup`"
             ),
         }
     }
@@ -81,6 +81,8 @@ struct Listening {
     /// The address to which its clients connect.
     declared: SocketAddr,
     actual: Vec<SocketAddr>,
+    /// The ports that its role declares for other purposes. They may open before the clients' port.
+    further: BTreeSet<u16>,
     /// The ports of localhost that it has dialed, and that no node has bound.
     missing: Vec<u16>,
 }
@@ -116,6 +118,13 @@ pub(super) fn diagnose(run: &RunContext<'_>) -> Option<Cause> {
         return None;
     }
     let topology = run.plan.cluster.topology();
+    let roles = run.plan.cluster.declared_roles();
+    let further_ports = |node| {
+        let role = roles
+            .iter()
+            .find(|it| it.name == topology.role_of(node).name);
+        BTreeSet::from_iter(role.iter().flat_map(|role| role.ports.values().copied()))
+    };
 
     // A node whose role has not been started yet is not the cause.
     let serving = Node::first(topology.serving_count()).zip(&run.deployed.client_addresses);
@@ -126,6 +135,7 @@ pub(super) fn diagnose(run: &RunContext<'_>) -> Option<Cause> {
             node,
             declared,
             actual: actual.ok()?,
+            further: further_ports(node),
             missing: run.deployed.network.namespace(node).missing_ports(),
         })
     });
@@ -163,13 +173,16 @@ fn find_cause(nodes: &[Listening], routes_localhost: bool, size: Option<u16>) ->
         let node = node.node;
         return Some(Cause::OtherAddress { node, listener });
     }
-    if node.actual.is_empty() {
-        return lack_of_peers.or(Some(Cause::NoListener(node.node)));
+
+    let actual = BTreeSet::from_iter(node.actual.iter().map(SocketAddr::port));
+    if actual.is_subset(&node.further) {
+        let node = node.node;
+        return lack_of_peers.or(Some(Cause::NoListener { node, declared }));
     }
     Some(Cause::OtherPort {
         node: node.node,
         declared,
-        actual: node.actual.iter().map(SocketAddr::port).collect(),
+        actual,
     })
 }
 
@@ -177,9 +190,13 @@ fn find_cause(nodes: &[Listening], routes_localhost: bool, size: Option<u16>) ->
 mod tests {
     use super::*;
 
+    /// The port of a role's peers.
+    const FURTHER_PORT: u16 = 7000;
+
     fn cause(actual: &[&str], routes_localhost: bool, size: u16) -> Option<Cause> {
         let node = Listening {
             node: Node(1),
+            further: BTreeSet::from([FURTHER_PORT]),
             missing: Vec::new(),
             declared: "10.77.0.1:80".parse().unwrap(),
             actual: actual.iter().map(|text| text.parse().unwrap()).collect(),
@@ -196,12 +213,24 @@ mod tests {
     }
 
     #[test]
+    fn further_port_is_not_taken_for_a_wrong_one() {
+        let further = format!("0.0.0.0:{FURTHER_PORT}");
+        let (node, declared) = (Node(1), 80);
+        let found = cause(&[&further], false, 3);
+        assert_eq!(found, Some(Cause::NoListener { node, declared }));
+
+        let found = cause(&[&further, "0.0.0.0:81"], false, 3);
+        assert!(matches!(found, Some(Cause::OtherPort { .. })), "{found:?}");
+    }
+
+    #[test]
     fn port_that_no_node_has_bound_is_named() {
         let (node, port) = (Node(2), 9002);
         let listening = Listening {
             node,
             declared: "10.77.0.2:80".parse().unwrap(),
             actual: vec!["127.0.0.1:80".parse().unwrap()],
+            further: BTreeSet::new(),
             missing: vec![port],
         };
         let found = find_cause(&[listening], true, None);
