@@ -14,6 +14,8 @@ use tokio::time::Instant;
 
 /// The most by which a timeout is stretched, so that a request that hangs still ends.
 const SLOWDOWN_MAX: f64 = 10.0;
+/// The interval at which a sleeping task looks at this clock.
+const SLEEP_STEP: Duration = Duration::from_millis(100);
 
 /// The run's clock, discounted by the measured load. Clones share the measurements.
 #[derive(Clone)]
@@ -37,6 +39,14 @@ impl LoadAwareClock {
     pub(super) fn is_overdue(&self, start: Instant, limit: Duration) -> bool {
         let start_ns = self.now_ns().saturating_sub(nanos(start.elapsed()));
         Deadline::new(start_ns, limit).has_passed(self)
+    }
+
+    /// Waits until the cluster has been able to work for `length`.
+    pub(super) async fn sleep(&self, length: Duration) {
+        let start = Instant::now();
+        while !self.is_overdue(start, length) {
+            tokio::time::sleep(SLEEP_STEP).await;
+        }
     }
 
     /// Returns the real time in which the cluster can work for `limit`, at the recent load. This

@@ -50,7 +50,6 @@ use staleness::{READS, StaleRead};
 use std::time::{Duration, SystemTime};
 use storage::{Storage, Survival};
 use subject::Subject;
-use tokio::time::sleep;
 
 /// The longest time for which the test of broken connections lets a node catch up before a read.
 const READ_DELAY_MAX: Duration = Duration::from_secs(1);
@@ -126,7 +125,7 @@ async fn test_declared(
     election: Duration,
     report: Report<'_>,
 ) -> Result<(), RunError> {
-    sleep(runner.deadline_clock().stretch(election)).await;
+    runner.deadline_clock().sleep(election).await;
     runner.await_members().await?;
 
     for planned in declared::one_at_a_time(plan.faults.scheduled()) {
