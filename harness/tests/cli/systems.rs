@@ -212,11 +212,12 @@ fn run_and_heal(system: &str, nodes: u16, steps: &[&str]) -> (Results, Output) {
     (results, output)
 }
 
-/// Runs `steps` on the built-in `system`, and asserts that it recovers without any finding.
+/// Runs `steps` on the built-in `system`, and asserts that it recovers without a violation.
+///
+/// The steps take the quorum away, so whether a write succeeds before the last heal ends is a race.
 fn assert_recovery(system: &str, nodes: u16, steps: &[&str]) {
     let (results, output) = run_and_heal(system, nodes, steps);
-    results.assert_validity("progress", "valid");
-    assert_exit(&output, 0);
+    results.assert_survived(&output);
 }
 
 fn redis_recovers_from_a_failed_fsync_and_a_power_loss() {

@@ -11,7 +11,7 @@ use std::ops::RangeInclusive;
 tests! {
     printed_files_equal_the_example,
     samples_match_other_numbers_but_not_other_words,
-    etcd_chapters_run_as_printed: SlowAlone("takes 8 minutes"),
+    etcd_chapters_run_as_printed: SlowAlone("takes 10 minutes"),
     ovsdb_chapters_run_as_printed: SlowAlone("takes 2 minutes"),
 }
 
