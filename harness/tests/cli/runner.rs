@@ -18,7 +18,8 @@ use std::sync::Arc;
 use std::time::Instant;
 
 /// The number of tests that may have a cluster at the same time. Clusters are mostly idle, so about
-/// this many keep two cores busy. A slow test has a larger cluster, and counts twice.
+/// this many keep two cores busy. A slow test has a larger cluster, and counts twice. The servers
+/// of a built-in system can keep one core busy, so their test counts three times.
 const CLUSTERS_MAX: usize = 6;
 
 /// Declares the tests of a module. A function that is not listed is reported as dead code.
@@ -80,7 +81,7 @@ impl Kind {
         match self {
             Kind::Plain | Kind::Waiting(_) => ("", 1),
             Kind::Cluster(_) | Kind::Unprivileged(_) => ("cluster", 1),
-            Kind::Server(_) => ("server", 1),
+            Kind::Server(_) => ("server", 3),
             Kind::Slow(_) => ("slow", 2),
             Kind::SlowAlone(_) => ("slow", CLUSTERS_MAX),
             Kind::Benchmark() => ("benchmark", CLUSTERS_MAX),
