@@ -18,18 +18,40 @@ const LOOKALIKES: [(char, &str, &str); 9] = [
     ('\u{2019}', "a curly quote", "`'`"),
 ];
 
+/// The Rust types that serde names in its errors, each with the values that it accepts. The limits
+/// of the larger types are beyond those of TOML.
+const NUMBER_TYPES: [(&str, &str); 8] = [
+    ("u8", "a whole number from 0 to 255"),
+    ("u16", "a whole number from 0 to 65535"),
+    ("u32", "a whole number from 0 to 4294967295"),
+    ("u64", "a whole number that is not negative"),
+    ("usize", "a whole number that is not negative"),
+    ("i32", "a whole number from -2147483648 to 2147483647"),
+    ("i64", "a whole number"),
+    ("f64", "a number"),
+];
+
 /// Deserializes `text`.
 ///
 /// # Errors
 /// If it is not a valid `T`. The message shows the line, within a bounded length.
 pub(crate) fn parse<T: DeserializeOwned>(text: &str) -> Result<T, String> {
     toml::from_str(text).map_err(|error| {
-        let message = abridged(&error);
+        let message = describe_number_type(abridged(&error));
         match advice(text, &error) {
             Some(advice) => format!("{}; {advice}\n", message.trim_end()),
             None => message,
         }
     })
+}
+
+/// Replaces a Rust type at the end of `message` with the values that it accepts.
+fn describe_number_type(message: String) -> String {
+    let described = NUMBER_TYPES.iter().find_map(|(name, values)| {
+        let start = message.trim_end().strip_suffix(name)?;
+        (start.ends_with("expected ")).then(|| format!("{start}{values}\n"))
+    });
+    described.unwrap_or(message)
 }
 
 /// Returns a hint about the line at which `error` occurred, if it has one of two common mistakes.
@@ -83,6 +105,15 @@ mod tests {
     fn table_in_place_of_a_list_gets_double_brackets() {
         assert!(error("[finding]\nkind = 'crash'").contains("[[finding]]"));
         assert!(!error("finding = { kind = 'crash' }").contains("[["));
+    }
+
+    #[test]
+    fn number_is_described_by_its_values() {
+        let error = parse::<BTreeMap<String, u16>>("port = 99999").unwrap_err();
+        assert!(error.ends_with("`99999`, expected a whole number from 0 to 65535\n"));
+
+        let error = parse::<BTreeMap<String, f64>>("rate = 'expected u16'").unwrap_err();
+        assert!(error.ends_with("\"expected u16\", expected a number\n"));
     }
 
     #[test]
