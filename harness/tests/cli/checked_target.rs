@@ -28,6 +28,7 @@ tests! {
     declared_command_waits_until_the_restart_has_settled: Cluster(8),
     declared_command_gets_one_attempt: Cluster(4),
     failed_start_names_its_cause: Cluster(5),
+    further_port_of_a_role_is_not_named_as_the_cause: Cluster(3),
     unreachable_listener_is_named_while_the_start_continues: Cluster(8),
     failed_start_quotes_the_failure_of_the_status: Cluster(10),
     bundled_node_passes_every_cluster_test: Cluster(8),
@@ -345,6 +346,22 @@ fn failed_start_names_its_cause() {
             scope.spawn(move || explain(case));
         }
     });
+}
+
+fn further_port_of_a_role_is_not_named_as_the_cause() {
+    let starter = StarterTarget::new();
+    starter.declare("timeouts.startup = '4s'");
+    starter.change("server.py", "(ip, int(port))", "(ip, 9090)");
+    let role = "[roles.store]\nports = { api = 9090 }\ncommand = [\"python3\", \"{dir}/server";
+    starter.change(
+        "target.toml",
+        "command = [\"python3\", \"{dir}/server",
+        role,
+    );
+
+    let text = starter.checked(&["--nodes", "3"], 70);
+    let cause = line(&text, "likely cause");
+    assert_contains(cause, &["does not listen on port 8080"]);
 }
 
 fn unreachable_listener_is_named_while_the_start_continues() {

@@ -157,12 +157,13 @@ fn find_cause(nodes: &[Listening], routes_localhost: bool, size: Option<u16>) ->
     let lack_of_peers = missing_peer.or(few_nodes);
 
     let is_reachable = |node: &&Listening| {
-        let mut on_port = node
+        let on_port = node
             .actual
             .iter()
             .filter(|it| it.port() == node.declared.port());
-        on_port
-            .any(|it| routes_localhost || it.ip().is_unspecified() || it.ip() == node.declared.ip())
+        // A JVM binds an IPv4 address in its IPv6 form.
+        let mut ips = on_port.map(|it| it.ip().to_canonical());
+        ips.any(|ip| routes_localhost || ip.is_unspecified() || ip == node.declared.ip())
     };
     let Some(node) = nodes.iter().find(|node| !is_reachable(node)) else {
         return lack_of_peers;
@@ -210,6 +211,18 @@ mod tests {
             assert_eq!(cause(&["127.0.0.1:80", address], false, 3), None);
         }
         assert_eq!(cause(&["127.0.0.1:80"], true, 3), None);
+    }
+
+    #[test]
+    fn mapped_address_is_as_reachable_as_its_ipv4_form() {
+        assert_eq!(cause(&["[::ffff:10.77.0.1]:80"], false, 3), None);
+        assert_eq!(cause(&["[::ffff:0.0.0.0]:80"], false, 3), None);
+
+        let found = cause(&["[::ffff:127.0.0.1]:80"], false, 3);
+        assert!(
+            matches!(found, Some(Cause::OtherAddress { .. })),
+            "{found:?}"
+        );
     }
 
     #[test]
