@@ -332,11 +332,13 @@ impl<'a> Narrator<'_, 'a> {
         let omission = format!("{read} does not include it");
         let written = self.response(write);
         let time = time(write);
+        let is_removal = write.invocation.f == "remove";
 
         let text = match (is_aggregate, is_acknowledged) {
-            _ if write.invocation.f == "remove" => {
-                format!("{written}, but {read} still includes the element")
-            }
+            (_, true) if is_removal => format!("{written}, but {read} still includes the element"),
+            (_, false) if is_removal => format!(
+                "a read had shown the effect of {operation}, but {read} still includes the element"
+            ),
             (true, false) if result.is_array() => {
                 format!("{operation} had been read, but {omission}")
             }
@@ -403,6 +405,7 @@ mod tests {
             ("denied_lock", "acquire 10 1; release 10 false"),
             ("stale_read", "add 2 ok; read-set null [1]"),
             ("stale_read", "add 2 info; read-set null [1]"),
+            ("stale_read", "remove 2 info; read-set null [2]"),
             ("forgotten_id", "generate null 4; generate null 4"),
             ("lost-element", "enqueue 5 ok"),
             ("duplicate-id", "generate null 4; generate null 4"),
