@@ -115,6 +115,20 @@ mod tests {
         }
     }
 
+    #[tokio::test]
+    async fn sleep_lasts_until_the_clock_has_advanced() {
+        let clock = LoadAwareClock::new(RunClock::start());
+        clock.run_for(Duration::ZERO);
+        let mut sleep = std::pin::pin!(clock.sleep(SLEEP_STEP));
+
+        let stopped = tokio::time::timeout(3 * SLEEP_STEP, &mut sleep).await;
+        assert!(stopped.is_err(), "the sleep followed real time");
+
+        clock.run_freely();
+        let running = tokio::time::timeout(Duration::from_secs(60), sleep).await;
+        assert!(running.is_ok(), "the sleep did not end");
+    }
+
     #[test]
     fn suspension_counts_toward_no_deadline_before_it_is_recorded() {
         let load = MachineLoad::default();
