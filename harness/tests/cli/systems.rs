@@ -2,10 +2,10 @@
 //! plans in `examples/plans` with their known outcomes.
 
 use crate::checked_target::assert_client_passes;
-use crate::script::assert_exit;
+use crate::script::{assert_exit, assert_valid};
 use crate::{
-    Array, Finish, Results, edit, ordeal, prerequisite, read, source, stderr, stdout, transcript,
-    words,
+    Array, Finish, Results, edit, findings, ordeal, prerequisite, read, source, stderr, stdout,
+    transcript, words,
 };
 use ordeal_checker::history::{Event, EventKind};
 use ordeal_workloads::Mix;
@@ -55,8 +55,8 @@ tests! {
         => assert_on_fuse("etcd-failed-fsync", "reads=linearizable", "valid valid _"),
     redis_restarts_after_a_torn_power_loss: Slow("takes 30 s")
         => assert_on_fuse("redis-torn-power-loss", "fsync=everysec", "valid valid valid"),
-    zookeeper_quorum_reads_stay_linearizable_on_a_deposed_leader: Slow("takes a minute")
-        => assert_stored("zookeeper-deposed-leader", "reads=quorum", "valid valid _"),
+    zookeeper_quorum_reads_stay_linearizable_on_a_deposed_leader: Slow("takes a minute"),
+    ordinary_truncation_is_not_taken_for_zookeeper_issue_4643,
     postgres_standbys_reconnect_after_a_power_loss_during_setup: Slow("takes 20 s")
         => assert_on_fuse("postgres-standby-reconnects", "commit=on", "valid valid valid"),
     nats_stream_is_gone_only_if_missing_continuously: Waiting(10),
@@ -218,6 +218,12 @@ fn run_and_heal(system: &str, nodes: u16, steps: &[&str]) -> (Results, Output) {
 fn assert_recovery(system: &str, nodes: u16, steps: &[&str]) {
     let (results, output) = run_and_heal(system, nodes, steps);
     results.assert_survived(&output);
+
+    let verdict = results.verdict();
+    for doubt in findings(&verdict).filter(|finding| finding["validity"] != "valid") {
+        let is_lost_race = doubt["check"] == "operations" && doubt["details"]["type"] == "starved";
+        assert!(is_lost_race, "{doubt:#}");
+    }
 }
 
 fn redis_recovers_from_a_failed_fsync_and_a_power_loss() {
@@ -302,12 +308,9 @@ fn untimed(place: &Results, name: &str, steps: &[&str]) -> String {
     place.write_scenario(&keys, steps)
 }
 
-/// Runs the file `plan` with `option`. `system` is the name for `ORDEAL_REQUIRE`.
-///
-/// The words of `expected` are the validities of consistency, durability and progress, and an
-/// `invalid` also determines the exit code. `_` matches any validity, because a busy machine leaves
-/// some of them undecided.
-fn assert_validities(system: &str, plan: &str, option: &str, expected: &str) {
+/// Runs the file `plan` with `option`, and asserts that it has a verdict. `system` is the name for
+/// `ORDEAL_REQUIRE`.
+fn run_with_option(system: &str, plan: &str, option: &str) -> (Results, Output) {
     let results = Results::new();
     let output = results.run(&[plan, "--option", option, "--seed", "1"]);
     if is_not_installed(system, &output) {
@@ -315,6 +318,16 @@ fn assert_validities(system: &str, plan: &str, option: &str, expected: &str) {
     }
     let printed = transcript(&output);
     assert!(results.latest("verdict.json").exists(), "{printed}");
+    (results, output)
+}
+
+/// Like [`run_with_option`], and asserts the outcome.
+///
+/// The words of `expected` are the validities of consistency, durability and progress, and an
+/// `invalid` also determines the exit code. `_` matches any validity, because a busy machine leaves
+/// some of them undecided.
+fn assert_validities(system: &str, plan: &str, option: &str, expected: &str) {
+    let (results, output) = run_with_option(system, plan, option);
     let axes = [("consistency", 1), ("durability", 1), ("progress", 3)];
     for ((axis, code), wanted) in axes.into_iter().zip(words(expected)) {
         if wanted != "_" {
@@ -364,6 +377,39 @@ fn zookeeper_leader_loses_writes_after_a_failed_fsync() {
     let place = Results::new();
     let plan = place.write("plan.toml", plan.to_string());
     assert_validities("zookeeper", &plan, "reads=quorum", "invalid _ _");
+}
+
+/// Returns true if the `logs` of all nodes show both steps of the finding `zookeeper-4643` in
+/// `results/findings.toml`. A leader rejects the early acknowledgment of a follower, which then has
+/// the new epoch without its transactions, wins an election, and makes another node truncate them.
+fn is_zookeeper_issue_4643(logs: &str) -> bool {
+    let is_rejection = |line: &str| {
+        line.contains("NEWLEADER ACK from sid") && line.contains("is from a different epoch")
+    };
+    logs.lines().any(is_rejection) && logs.contains("Truncating log to get in sync")
+}
+
+fn ordinary_truncation_is_not_taken_for_zookeeper_issue_4643() {
+    let rejection = "NEWLEADER ACK from sid: 2 is from a different epoch - current 0x400000000\n";
+    let truncation = "Truncating log to get in sync with the leader 0x300000027\n";
+
+    assert!(is_zookeeper_issue_4643(&format!("{rejection}{truncation}")));
+    // Every deposed leader may truncate its log, and a rejection alone loses nothing.
+    assert!(!is_zookeeper_issue_4643(truncation));
+    assert!(!is_zookeeper_issue_4643(rejection));
+}
+
+/// On a busy machine, the plan's failovers can also trigger a bug that loses committed writes.
+fn zookeeper_quorum_reads_stay_linearizable_on_a_deposed_leader() {
+    let plan = stored("zookeeper-deposed-leader");
+    let (results, output) = run_with_option("zookeeper", &plan, "reads=quorum");
+
+    let logs = ["n1", "n2", "n3"].map(|node| results.read(&format!("nodes/{node}/log.txt")));
+    if output.status.code() == Some(1) && is_zookeeper_issue_4643(&logs.concat()) {
+        eprintln!("the run hit the finding zookeeper-4643, so it shows nothing about reads");
+        return;
+    }
+    assert_valid(&results.verdict(), &["consistency", "durability"]);
 }
 
 fn nats_loses_unsynced_writes_on_power_loss() {
