@@ -206,7 +206,7 @@ struct Results(TempDir);
 impl Drop for Results {
     /// Keeps the directory of a failed test, with the nodes' logs, if `ORDEAL_KEEP_FAILED` is set.
     fn drop(&mut self) {
-        if std::thread::panicking() && std::env::var_os("ORDEAL_KEEP_FAILED").is_some() {
+        if runner::has_failed() && std::env::var_os("ORDEAL_KEEP_FAILED").is_some() {
             self.0.disable_cleanup(true);
             let test = std::thread::current();
             let test = test.name().unwrap_or("a test");

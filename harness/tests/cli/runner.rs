@@ -130,6 +130,13 @@ impl Test {
 /// The messages of the panics in tests, each with the name of its thread.
 static PANICS: Mutex<Vec<(String, String)>> = Mutex::new(Vec::new());
 
+/// Returns true if the current thread unwinds from a failure, and not from a missing prerequisite.
+pub(crate) fn has_failed() -> bool {
+    let current = std::thread::current();
+    let is_own = |(thread, _): &(String, String)| Some(thread.as_str()) == current.name();
+    std::thread::panicking() && PANICS.lock().iter().any(is_own)
+}
+
 /// Keeps the panics of tests for the list of failures. Those of other threads are printed at once.
 fn capture_panics() {
     let print = panic::take_hook();
