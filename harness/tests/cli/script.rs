@@ -1,6 +1,6 @@
 //! Waits, plans and assertions whose outcome does not depend on the speed of the machine.
 
-use crate::{Array, Results, finding, has_text, stderr, transcript};
+use crate::{Array, Results, finding, findings, has_text, stderr, transcript};
 use serde_json::Value;
 use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};
@@ -93,8 +93,7 @@ impl Results {
     /// Asserts the validity of one `axis` of the latest run's verdict.
     #[track_caller]
     pub(crate) fn assert_validity(&self, axis: &str, validity: &str) {
-        let verdict = self.verdict();
-        assert_eq!(verdict[axis]["validity"], validity, "{axis}: {verdict:#}");
+        assert_axis(&self.verdict(), axis, validity);
     }
 
     /// Asserts that no run directory was created.
@@ -145,8 +144,18 @@ pub(crate) fn assert_error(output: &Output, code: i32, parts: &[&str]) {
 #[track_caller]
 pub(crate) fn assert_valid(verdict: &Value, axes: &[&str]) {
     for axis in axes {
-        assert_eq!(verdict[axis]["validity"], "valid", "{axis}: {verdict:#}");
+        assert_axis(verdict, axis, "valid");
     }
+}
+
+/// Asserts the `validity` of one `axis` of `verdict`. A failure quotes only the findings that are
+/// not valid, because a whole verdict is longer than what a CI service shows of a log.
+#[track_caller]
+fn assert_axis(verdict: &Value, axis: &str, validity: &str) {
+    let doubts = findings(verdict).filter(|finding| finding["validity"] != "valid");
+    let doubts = String::from_iter(doubts.map(|finding| format!("\n{finding}")));
+    let (actual, summary) = (&verdict[axis]["validity"], &verdict[axis]["summary"]);
+    assert_eq!(actual, validity, "{axis}: {summary}{doubts}");
 }
 
 /// Asserts the exit code of a command.
