@@ -221,7 +221,10 @@ fn assert_recovery(system: &str, nodes: u16, steps: &[&str]) {
 
     let verdict = results.verdict();
     for doubt in findings(&verdict).filter(|finding| finding["validity"] != "valid") {
-        let is_lost_race = doubt["check"] == "operations" && doubt["details"]["type"] == "starved";
+        let details = &doubt["details"];
+        let is_lost_race = doubt["check"] == "operations"
+            && details["type"] == "starved"
+            && details["period"]["type"] != "main_phase";
         assert!(is_lost_race, "{doubt:#}");
     }
 }
@@ -379,35 +382,47 @@ fn zookeeper_leader_loses_writes_after_a_failed_fsync() {
     assert_validities("zookeeper", &plan, "reads=quorum", "invalid _ _");
 }
 
-/// Returns true if the `logs` of all nodes show both steps of the finding `zookeeper-4643` in
-/// `results/findings.toml`. A leader rejects the early acknowledgment of a follower, which then has
-/// the new epoch without its transactions, wins an election, and makes another node truncate them.
+/// Returns true if the `logs` of all nodes show the finding `zookeeper-4643` of
+/// `results/findings.toml`. A leader rejects a follower's early acknowledgment of a transaction of
+/// its history. The follower then has the new epoch without that transaction, wins an election, and
+/// makes another node truncate it. An ordinary truncation keeps the history of every leader.
 fn is_zookeeper_issue_4643(logs: &str) -> bool {
-    let is_rejection = |line: &str| {
-        line.contains("NEWLEADER ACK from sid") && line.contains("is from a different epoch")
+    let final_zxids = |text: &'static str| {
+        let lines = logs.lines().filter(move |line| line.contains(text));
+        lines.filter_map(|line| u64::from_str_radix(line.rsplit_once("0x")?.1, 16).ok())
     };
-    logs.lines().any(is_rejection) && logs.contains("Truncating log to get in sync")
+    let epoch = |zxid: u64| zxid >> 32;
+
+    final_zxids("is from a different epoch").any(|acknowledged| {
+        let mut last_kept = final_zxids("Truncating log to get in sync");
+        last_kept.any(|kept| epoch(kept) == epoch(acknowledged) && kept < acknowledged)
+    })
 }
 
 fn ordinary_truncation_is_not_taken_for_zookeeper_issue_4643() {
-    let rejection = "NEWLEADER ACK from sid: 2 is from a different epoch - current 0x400000000\n";
-    let truncation = "Truncating log to get in sync with the leader 0x300000027\n";
+    let rejection = "NEWLEADER ACK from sid: 2 is from a different epoch - \
+                     current 0x400000000 received 0x300000028";
+    let truncation = |zxid: &str| format!("Truncating log to get in sync with the leader {zxid}");
+    let is_issue = |zxid| is_zookeeper_issue_4643(&format!("{rejection}\n{}", truncation(zxid)));
 
-    assert!(is_zookeeper_issue_4643(&format!("{rejection}{truncation}")));
-    // Every deposed leader may truncate its log, and a rejection alone loses nothing.
-    assert!(!is_zookeeper_issue_4643(truncation));
+    assert!(is_issue("0x300000027"));
+    // Every deposed leader may truncate what it alone has logged, in this epoch or in another.
+    for ordinary in ["0x300000028", "0x200000011", "0x400000003"] {
+        assert!(!is_issue(ordinary), "{ordinary}");
+    }
+    assert!(!is_zookeeper_issue_4643(&truncation("0x300000027")));
     assert!(!is_zookeeper_issue_4643(rejection));
 }
 
-/// On a busy machine, the plan's failovers can also trigger a bug that loses committed writes.
+/// On a busy machine, the plan's failovers can also trigger a bug that loses committed writes. Such
+/// a run shows nothing about reads, so the test is then reported as ignored.
 fn zookeeper_quorum_reads_stay_linearizable_on_a_deposed_leader() {
     let plan = stored("zookeeper-deposed-leader");
     let (results, output) = run_with_option("zookeeper", &plan, "reads=quorum");
 
     let logs = ["n1", "n2", "n3"].map(|node| results.read(&format!("nodes/{node}/log.txt")));
     if output.status.code() == Some(1) && is_zookeeper_issue_4643(&logs.concat()) {
-        eprintln!("the run hit the finding zookeeper-4643, so it shows nothing about reads");
-        return;
+        prerequisite::missing("lossless-failovers", "the run hit zookeeper-4643");
     }
     assert_valid(&results.verdict(), &["consistency", "durability"]);
 }
