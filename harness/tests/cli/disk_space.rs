@@ -141,7 +141,7 @@ fn huge_log_line_is_truncated_in_the_report() {
     let (results, directory) = (Results::new(), Results::new());
     let long = "head -c 100000000 /dev/zero | tr '\\0' x; printf '\\033[31m\\n'";
     let program = noisy_node(&directory, long);
-    let flags = ["--nodes", "1", "--nemesis", "none", "--time", "2s"];
+    let flags = words("--nodes 1 --nemesis none --workload set --time 2s");
     let mut command = results.command(&flags);
     results.assert_no_violation(&command.arg("--node-binary").arg(program).finish());
     let page = results.read("report.html");

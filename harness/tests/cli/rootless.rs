@@ -107,7 +107,8 @@ fn switch_works_without_any_device() {
         "disk $leader: slow-fsync 5ms",
     ];
     let steps = String::from_iter(faults.map(fault_and_heal));
-    let keys = "nodes = 3\nrate = 60\nseed = 6\nwarm_up = '0s'\nnetwork = 'switch'";
+    let keys = "nodes = 3\nworkload = 'set'\nrate = 60\nseed = 6\nwarm_up = '0s'\n\
+                network = 'switch'";
     user.run(&[&user.results.write_scenario(keys, &[&steps])]);
     assert_eq!(user.results.finding("scenario")["validity"], "valid");
     if geteuid().is_root() {

@@ -104,6 +104,9 @@ impl Results {
 
     /// Asserts that the latest run found no violation, and that its cluster recovered. Whether
     /// enough happened in time for exit code 0 depends on the machine.
+    ///
+    /// A short run needs a single workload. In the default mix, one component may get no
+    /// acknowledged write, which leaves durability undecided.
     pub(crate) fn assert_no_violation(&self, output: &Output) {
         let printed = transcript(output);
         assert!(matches!(output.status.code(), Some(0 | 2)), "{printed}");

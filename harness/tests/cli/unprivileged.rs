@@ -43,7 +43,8 @@ fn run_falls_back_and_confirms_every_kind_of_fault() {
     ];
     faults.extend(cfg!(target_arch = "x86_64").then_some("clock n1: +30s"));
     let steps = String::from_iter(faults.iter().copied().map(fault_and_heal));
-    let plan = results.plan(&script(&format!("nodes = 3\nseed = 1\n{LIGHT}"), &steps));
+    let settings = format!("nodes = 3\nworkload = 'register'\nseed = 1\n{LIGHT}");
+    let plan = results.plan(&script(&settings, &steps));
     let directory = results.path().to_str().unwrap();
     let output = confined(&results, &["run", &plan, "--results", directory]).finish();
     results.assert_survived(&output);
