@@ -6,8 +6,13 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::LazyLock;
 
-/// The payload with which a test unwinds if it lacks a prerequisite. It holds the reason.
-pub(crate) struct Missing(pub(crate) String);
+/// The payload with which a test unwinds if it cannot test anything. It holds the reason.
+pub(crate) struct Ignored(pub(crate) String);
+
+/// Ends the current test, which is then reported as ignored for this `reason`.
+pub(crate) fn ignore(reason: String) -> ! {
+    std::panic::resume_unwind(Box::new(Ignored(reason)))
+}
 
 /// Ends the current test because the machine lacks `name`. The test fails if `ORDEAL_REQUIRE` lists
 /// that name or `all`, and is ignored otherwise.
@@ -20,7 +25,7 @@ pub(crate) fn missing(name: &str, reason: &str) -> ! {
         "ORDEAL_REQUIRE lists {name}, but it is missing: {reason}"
     );
     let reason = reason.trim().lines().last().unwrap_or_default();
-    std::panic::resume_unwind(Box::new(Missing(format!("needs {name}: {reason}"))))
+    ignore(format!("needs {name}: {reason}"))
 }
 
 /// Requires the namespaces of a sandbox. The runner does this for every test with a cluster.

@@ -5,7 +5,7 @@
 //! `[server]`, `[slow]` or `[benchmark]`. So `--list '[cluster]'` lists the real clusters of the
 //! default suite.
 
-use crate::prerequisite::{self, Missing};
+use crate::prerequisite::{self, Ignored};
 use clap::Parser;
 use libtest_mimic::{Arguments, Completion, Failed, Trial};
 use nix::sys::signal::{SigHandler, Signal, signal};
@@ -114,10 +114,10 @@ impl Test {
         });
         match thread?
             .join()
-            .map_err(Box::<dyn Any + Send>::downcast::<Missing>)
+            .map_err(Box::<dyn Any + Send>::downcast::<Ignored>)
         {
             Ok(()) => Ok(Completion::Completed),
-            Err(Ok(missing)) => Ok(Completion::ignored_with(missing.0)),
+            Err(Ok(ignored)) => Ok(Completion::ignored_with(ignored.0)),
             Err(Err(_)) => {
                 let mut panics = PANICS.lock();
                 let own = panics.extract_if(.., |(thread, _)| thread == self.name());

@@ -414,15 +414,15 @@ fn ordinary_truncation_is_not_taken_for_zookeeper_issue_4643() {
     assert!(!is_zookeeper_issue_4643(rejection));
 }
 
-/// On a busy machine, the plan's failovers can also trigger a bug that loses committed writes. Such
-/// a run shows nothing about reads, so the test is then reported as ignored.
+/// On a busy machine, the plan's failovers can also trigger a bug that loses committed writes. The
+/// reads after such a loss look stale, so the test is then reported as ignored.
 fn zookeeper_quorum_reads_stay_linearizable_on_a_deposed_leader() {
     let plan = stored("zookeeper-deposed-leader");
     let (results, output) = run_with_option("zookeeper", &plan, "reads=quorum");
 
     let logs = ["n1", "n2", "n3"].map(|node| results.read(&format!("nodes/{node}/log.txt")));
     if output.status.code() == Some(1) && is_zookeeper_issue_4643(&logs.concat()) {
-        prerequisite::missing("lossless-failovers", "the run hit zookeeper-4643");
+        prerequisite::ignore("the run hit zookeeper-4643, so it says nothing about reads".into());
     }
     assert_valid(&results.verdict(), &["consistency", "durability"]);
 }
