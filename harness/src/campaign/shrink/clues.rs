@@ -14,6 +14,8 @@ use std::time::Duration;
 
 /// The most rounds that are suspected of having caused one violation.
 const SUSPECTS_MAX: usize = 4;
+/// The time at which a round that starts at zero is assumed to end, until a run has measured it.
+const EXPECTED_ROUND_END: Time = Time(2_000_000_000);
 
 /// The evidence of one run that has the sought finding.
 #[derive(Clone, Debug, Default)]
@@ -107,6 +109,17 @@ pub(super) struct PlayedRound {
 }
 
 impl PlayedRound {
+    /// Returns a stand-in for this `round` of the first episode, which the run has not reached.
+    pub(super) fn expected(round: usize) -> Self {
+        PlayedRound {
+            episode: 0,
+            round,
+            start: Time(0),
+            end: EXPECTED_ROUND_END,
+            setup: Duration::ZERO,
+        }
+    }
+
     pub(super) fn length(self) -> Duration {
         between(self.start, self.end)
     }

@@ -2,7 +2,8 @@
 //!
 //! Example: a write is lost in round 40, and was acknowledged in round 12. The part up to the
 //! violation has 40 rounds. The guesses are round 12, round 40, both, and so on.
-//! A guess keeps only the workload that showed the bug.
+//! A guess keeps only the workload that showed the bug. If the violation preceded every fault, the
+//! guesses include the first faults of the plan.
 
 use super::clues::{Clues, PlayedRound};
 use super::forecast::Timing;
@@ -98,7 +99,44 @@ pub(super) fn guesses(plan: &Plan, clues: &Clues) -> Vec<Proposal> {
         let rounds = indexes.into_iter().map(|index| clues.rounds[index]);
         guesses.push(only_rounds(plan, rounds.collect(), clients, clues));
     }
+    if clues.begun_faults.is_empty() {
+        for mut guess in first_faults(plan, clues) {
+            guess.keeps_cause = true;
+            guesses.push(guess);
+        }
+    }
     guesses
+}
+
+/// Proposes the first faults of `plan`, for a violation that preceded them. They did not cause it,
+/// but a bug that is rare in a healthy cluster may be frequent under faults.
+fn first_faults(plan: &Plan, clues: &Clues) -> Vec<Proposal> {
+    match plan.faults.pacing() {
+        Pacing::Rounds => {
+            let first_episode = plan.faults.episodes().first();
+            let all = first_episode.map_or(0, |episode| episode.rounds.len());
+            let first_rounds = |count| {
+                let rounds = (0..count).map(PlayedRound::expected).collect();
+                only_rounds(plan, rounds, Clients::All, clues)
+            };
+            let counts = [1, all]
+                .into_iter()
+                .filter(|count| (1..=all).contains(count));
+            counts.map(first_rounds).collect()
+        }
+        Pacing::Clock => {
+            let first = plan.faults.scheduled().first();
+            Vec::from_iter(first.map(|fault| only_faults(plan, &[fault.id], clues)))
+        }
+        Pacing::Steps => {
+            let timing = Timing {
+                repetition: clues.timing.repetition.max(schedule::AFTERMATH),
+                ..clues.timing
+            };
+            let unchanged = |plan: &Plan| Some(plan.clone());
+            vec![Proposal::new("the whole scenario", timing, unchanged)]
+        }
+    }
 }
 
 /// Returns the one best guess for a later incident, if it has a suspect round.

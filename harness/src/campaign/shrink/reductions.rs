@@ -29,6 +29,8 @@ pub(super) struct Proposal {
     pub(super) timing: Timing,
     /// Whether it removes only what followed a violation, and so cannot remove its cause.
     pub(super) keeps_cause: bool,
+    /// Whether it removes clients, and their share of the requests.
+    pub(super) lowers_load: bool,
     change: Change,
 }
 
@@ -42,6 +44,7 @@ impl Proposal {
             label: label.into(),
             timing,
             keeps_cause: false,
+            lowers_load: false,
             change: Box::new(change),
         }
     }
@@ -100,12 +103,16 @@ pub(super) fn reductions(candidate: &Candidate, clues: &Clues) -> Vec<Proposal> 
             Some(closer.clone())
         }));
     }
+    let lighter = |label, change| Proposal {
+        lowers_load: true,
+        ..simply(label, change)
+    };
     all.extend([
         simply("shorter faults", |it| {
             Some(schedule::with_shorter_faults(it))
         }),
-        simply("without the extra clients", without_extra_clients),
-        simply("half of the clients", with_half_of_the_clients),
+        lighter("without the extra clients", without_extra_clients),
+        lighter("half of the clients", with_half_of_the_clients),
         simply("three nodes", with_three_nodes),
     ]);
     all

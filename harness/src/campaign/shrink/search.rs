@@ -110,22 +110,27 @@ impl<'a> Search<'a> {
             stops: true,
             saved_share: 0.0,
         };
+        search.push(start, change, Source::Guess, forecast);
+        let start = &mut search.standings.trials[START];
         let own_clues = Clues {
-            timing: change.timing,
+            timing: start.forecast.timing,
             ..clues.clone()
         };
-        let untried = reductions(&start, &own_clues);
-        search.push(start, change, Source::Guess, forecast);
-        search.standings.trials[START].untried = untried;
+        start.untried = reductions(&start.candidate, &own_clues);
 
-        // The original run says little about how often one of its rounds has the finding.
+        // The original run says little about how often one of its rounds has the finding. It counts
+        // only for a guess that keeps all that preceded the violation.
         let first = guesses(plan, &clues).into_iter();
         let later = original.later_clues.iter();
         let later = later.filter_map(|it| likeliest_round(plan, it));
         let all = first.map(|it| (it, Source::Guess));
         let all = all.chain(later.map(|it| (it, Source::LaterIncident)));
         for (rank, (guess, source)) in (0_u32..).zip(all) {
-            forecast.chance = Chance::unknown().possible_with(2.0 / f64::from(rank + 4));
+            forecast.chance = if guess.keeps_cause {
+                Chance::unknown().after_hit(&cause)
+            } else {
+                Chance::unknown().possible_with(2.0 / f64::from(rank + 4))
+            };
             search.add(&guess, &once, START, source, forecast);
         }
         forecast.chance = Chance::unknown().after_hit(&cause);
@@ -289,6 +294,7 @@ impl<'a> Search<'a> {
     /// attempt. It must fit into `time`.
     fn most_promising(&mut self, best: usize, time: Duration) -> Option<(usize, u32)> {
         let is_worth_reducing = self.is_worth_reducing(best);
+        let needs_its_load = self.needs_its_load(best);
         let mut choices = Vec::new();
         for index in (0..self.standings.trials.len()).filter(|it| self.needs_attempt(*it, best)) {
             let (forecast, repeats) = self.next_run(index, best, time);
@@ -297,7 +303,8 @@ impl<'a> Search<'a> {
             }
         }
         let untried = self.trial(best).untried.iter().enumerate();
-        for (index, proposal) in untried.filter(|_| is_worth_reducing) {
+        let is_offered = |it: &Proposal| is_worth_reducing && !(it.lowers_load && needs_its_load);
+        for (index, proposal) in untried.filter(|(_, it)| is_offered(it)) {
             let forecast = self.forecast_of(proposal, best);
             let repeats = self.first_hit_repeats(&forecast, REPEATS_MAX, best, time);
             if forecast.duration(repeats) <= time && !self.has_failed(&proposal.label) {
@@ -374,6 +381,13 @@ impl<'a> Search<'a> {
         let trials = self.standings.trials.iter();
         let tried = trials.filter(|it| it.source == Source::Reduction(best));
         self.standings.is_eligible(best) || tried.count() < self.standings.goal.times as usize
+    }
+
+    /// Returns true if the trial `best` has no faults, and most of its repetitions miss. Only its
+    /// requests can then expose the bug, so a version with fewer clients could win only by luck.
+    fn needs_its_load(&self, best: usize) -> bool {
+        let trial = self.trial(best);
+        trial.candidate.faults().is_empty() && trial.forecast.chance.within(1) < 0.5
     }
 
     /// Returns true if the change `label` has had no hit on any plan, and too many misses.

@@ -386,6 +386,98 @@ fn violation_in_the_warm_up_starts_with_short_attempts_and_one_whole_run() {
     assert_eq!(Vec::from_iter(stops), [false, true]);
 }
 
+/// Returns a plan of each kind that starts with a partition, and the clues of a violation in its
+/// warm-up.
+fn plans_violated_in_the_warm_up() -> ([Plan; 3], Clues) {
+    let (partition, kill) = ("inject isolate n1; heal all", "inject kill n2; heal all");
+    let plans = [
+        episodes(&[("a", partition), ("b", kill)]),
+        schedule(&[("isolate n1", 8_000, 500), ("kill n2", 16_000, 500)]),
+        scenario::from_episodes(&episodes(&[("a", partition)])).unwrap(),
+    ];
+    let clues = Clues {
+        seen_after: Some(Duration::ZERO),
+        rounds: Vec::new(),
+        begun_faults: Vec::new(),
+        suspect_faults: Vec::new(),
+        ..clues(0, 0, &[])
+    };
+    (plans, clues)
+}
+
+#[test]
+fn fault_after_the_violation_is_kept_if_it_makes_the_bug_frequent() {
+    let targets = Targets::default();
+    let (plans, clues) = plans_violated_in_the_warm_up();
+    for plan in plans {
+        let mut search = search_of(&plan, std::slice::from_ref(&clues), GOAL, &targets);
+        finish(&mut search, None, |it| {
+            if text(it).contains("isolate n1") {
+                ran(it, true)
+            } else {
+                played(it, (it.repeats >= 7).then_some(7))
+            }
+        });
+        let file = text(&result_of(&search));
+        assert!(file.contains("isolate n1"), "{file}");
+        assert!(!file.contains("kill n2"), "{file}");
+    }
+}
+
+#[test]
+fn first_round_is_tried_before_fewer_clients_can_win_by_luck() {
+    let targets = Targets::default();
+    let ([plan, ..], clues) = plans_violated_in_the_warm_up();
+    let mut search = search_of(&plan, &[clues], GOAL, &targets);
+
+    while let Some(attempt) = search.next(None, 1) {
+        let workers = attempt.candidate.plan.clients.worker_count();
+        assert_eq!(workers, plan.clients.worker_count(), "{}", attempt.label);
+        if text(&attempt.candidate).contains("isolate n1") {
+            return;
+        }
+        search.record(&attempt, Some(ran(&attempt.candidate, false)));
+    }
+    panic!("no attempt had a fault");
+}
+
+#[test]
+fn fault_after_the_violation_is_dropped_if_the_bug_is_frequent_without_it() {
+    let targets = Targets::default();
+    let (plans, clues) = plans_violated_in_the_warm_up();
+    for plan in plans {
+        let mut search = search_of(&plan, std::slice::from_ref(&clues), GOAL, &targets);
+        finish(&mut search, None, |it| {
+            let mut seen = ran(it, true);
+            if seen.played.was_stopped {
+                (seen.played.took, seen.played.main) = (OVERHEAD, Duration::ZERO);
+            }
+            seen
+        });
+        assert_eq!(verdicts(&search), []);
+    }
+}
+
+#[test]
+fn plan_without_faults_loses_clients_only_if_its_bug_is_frequent() {
+    let targets = Targets::default();
+    let plan = parsed("nemesis = 'none'\ntime = '60s'");
+    let (_, clues) = plans_violated_in_the_warm_up();
+    let all_workers = plan.clients.worker_count();
+
+    for (first_hit, keeps_all) in [(3, true), (1, false)] {
+        let mut search = search_of(&plan, std::slice::from_ref(&clues), GOAL, &targets);
+        finish(&mut search, None, |it| {
+            // Every run with fewer clients is lucky.
+            let has_all = it.plan.clients.worker_count() == all_workers;
+            let hit = if has_all { first_hit } else { 1 };
+            played(it, (it.repeats >= hit).then_some(hit))
+        });
+        let workers = result_of(&search).plan.clients.worker_count();
+        assert_eq!(workers == all_workers, keeps_all, "{workers}");
+    }
+}
+
 #[test]
 fn lucky_original_does_not_limit_the_repetitions() {
     let targets = Targets::default();
